@@ -178,6 +178,8 @@ members:
 promises:
   checks: {watch: watch-latest}   # its watchers poll
   nodes: [1, 3, 5]
+  available_within: 10s
+  survives_emptied_disk: true
   settings:
     reads: [index, follower, lease]
     sessions, retries: [[false, 0], [true, 3]]

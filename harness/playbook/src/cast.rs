@@ -12,9 +12,17 @@ use super::entry::FaultEntry;
 pub struct Cast(pub BTreeMap<String, Vec<String>>);
 
 impl Cast {
-    pub const PARTS: [&str; 3] = ["the-leader", "the-follower", "the-rest"];
+    pub const PARTS: [&str; 5] = [
+        "the-leader",
+        "the-follower",
+        "the-rest",
+        "the-third",
+        Self::SPARE,
+    ];
+    pub const SPARE: &str = "the-spare";
 
     /// The follower is the voter after the leader. Without a leader, the first voter takes that part. There must be one.
+    /// The third is a voter among the rest, and the spare is one of the rest that does not vote.
     pub fn new(nodes: &[String], voters: &[String], leader: Option<&String>) -> Cast {
         let at = voters
             .iter()
@@ -25,21 +33,37 @@ impl Cast {
         let parts = Self::PARTS.map(str::to_owned).into_iter().zip([
             vec![leader.clone()],
             vec![follower.clone()],
-            rest.cloned().collect(),
+            rest.clone().cloned().collect(),
+            Vec::from_iter(rest.clone().find(|it| voters.contains(it)).cloned()),
+            Vec::from_iter(rest.clone().find(|it| !voters.contains(it)).cloned()),
         ]);
         // A host can have such a name.
         Cast(parts.filter(|(part, _)| !nodes.contains(part)).collect())
     }
 
     pub fn is_needed_by(entry: &FaultEntry) -> bool {
+        Self::names_any(entry, &Self::PARTS)
+    }
+
+    pub(crate) fn names_any(entry: &FaultEntry, parts: &[&str]) -> bool {
         let text = json!(entry).to_string();
-        Self::PARTS
-            .iter()
-            .any(|it| text.contains(&format!("\"{it}\"")))
+        parts.iter().any(|it| text.contains(&format!("\"{it}\"")))
     }
 
     /// The entry with nodes in place of parts. None if it is left without a node.
     pub fn fill(&self, entry: &FaultEntry) -> Option<FaultEntry> {
+        // Without a node, a change of members would choose its own.
+        let is_vacant = |part: &&str| self.0.get(*part).is_some_and(Vec::is_empty);
+        if Self::names_any(
+            entry,
+            &Self::PARTS[3..]
+                .iter()
+                .copied()
+                .filter(is_vacant)
+                .collect::<Vec<_>>(),
+        ) {
+            return None;
+        }
         serde_json::from_value(self.expand(json!(entry)).pop()?).ok()
     }
 

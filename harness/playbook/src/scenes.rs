@@ -6,6 +6,7 @@ use ordeal_system::{Join, Scene, System};
 use ordeal_yaml::source::{Source, YamlError};
 use serde_json::{Map, Value};
 
+use super::Playbook;
 use super::cast::Cast;
 use super::entry::{Cue, FaultEntry};
 use super::load::Loaded;
@@ -33,6 +34,17 @@ pub struct Staged {
 impl Way {
     pub fn has_upgrade(&self) -> bool {
         self.entries.iter().any(|it| it.fault.kind() == "upgrade")
+    }
+
+    pub fn has_damage(&self) -> bool {
+        self.entries.iter().any(|it| it.fault.kind() == "damage")
+    }
+
+    /// True if it needs a node that is no founder.
+    pub fn has_spare(&self) -> bool {
+        self.entries
+            .iter()
+            .any(|it| Cast::names_any(it, &[Cast::SPARE]))
     }
 
     /// A system without learners can only add a node as a voter.
@@ -148,6 +160,17 @@ pub fn expand(loaded: &Loaded, system: &System) -> Result<(Loaded, Vec<Staged>),
                 scene.needs.as_deref().unwrap_or("a way")
             ))
         })?;
+        let Playbook {
+            nodes, founders, ..
+        } = expanded.playbook;
+        let founders = founders.unwrap_or(nodes);
+        if way.has_spare() && founders == nodes {
+            return Err(invalid(
+                "this scene needs more `nodes` than `founders`".into(),
+            ));
+        } else if let Some(voters) = scene.voters.filter(|it| *it > founders) {
+            return Err(invalid(format!("this scene needs {voters} voters")));
+        }
         staged.push(Staged {
             name: name.clone(),
             scene: scene.clone(),

@@ -4,6 +4,7 @@
 # has `from`. A fault with `until` must end by that condition; `for` is only its limit.
 
 catch-up:
+  keeps_majority: true
   parts: [the-follower, the-leader]
   ways:
     - - {partition: &follower {shape: groups, groups: [[the-follower], [the-leader, the-rest]]}, until: {writes: 10}, for: 15s, steps: heal}
@@ -57,6 +58,36 @@ uneven-lag:
       - {kill: the-rest, from: before-heal, for: 3s}
       - {kill: the-leader, at: 200ms, for: 50ms}
 
+# The old leader catches up, leads again, and then serves a follower that has been away for longer.
+lagging-leader:
+  voters: 5
+  parts: [the-follower]
+  ways:
+    - - {partition: *follower, for: 9s, steps: heal}
+      - &short {partition: &half {shape: groups, groups: [[the-leader], [the-rest]]}, at: 300ms, for: 4s}
+      - {membership: {do: transfer, on: the-leader}, at: 6s}
+    - [{partition: *follower, for: 16s, steps: heal}, *short, {kill: leader, at: 10s, for: 7s}]
+
+# The leader reaches only the follower, without which the others have no majority.
+partial-partition:
+  voters: 5
+  keeps_majority: true
+  parts: [the-follower]
+  needs: a leader that steps down when it lacks a majority
+  ways:
+    - - {kill: the-third, until: {writes: 200}, for: 15s}
+      - {partition: *half, until: new-leader, for: 15s, steps: start}
+
+# Only the leader and the follower have the latest entries. The follower loses them while the leader is down.
+emptied-disk:
+  parts: [the-follower]
+  ways:
+    - - &stale {kill: the-rest, until: {writes: 20}, for: 15s, steps: heal}
+      - &down {kill: the-leader, from: before-heal, for: 3s}
+      - &wipe {damage: {on: the-follower, how: wipe}, from: before-heal, for: 50ms}
+      - {membership: {do: readmit, on: the-follower}, from: recovery}
+    - [*stale, *down, *wipe]
+
 # Every write needs both the leader and the follower.
 bare-majority:
   parts: [the-leader, the-follower]
@@ -65,6 +96,7 @@ bare-majority:
 
 # Its clients go on writing to the old leader, so it returns with entries that are not committed.
 deposed-by-partition:
+  keeps_majority: true
   parts: [the-leader]
   worth: 2
   needs: &election an election within 15 s
@@ -80,6 +112,7 @@ deposed-twice:
       - {kill: [the-follower, the-rest], from: before-heal, for: 50ms}
 
 deposed-by-pause:
+  keeps_majority: true
   parts: [the-leader]
   needs: *election
   ways:
@@ -123,6 +156,17 @@ replace:
   parts: [the-follower, the-leader]
   ways:
     - [{membership: *remove}, {membership: {do: replace, on: the-leader, with: the-follower}, from: recovery, steps: start}]
+
+# A node that was never a member replaces a voter, while no other voter can store the change.
+spare:
+  parts: [the-leader]
+  ways:
+    - - {membership: {do: add-learner, on: the-spare}}
+      - {disk: {on: &old [the-follower, the-third], stall-fsync: 5s}, from: recovery, for: 3s, steps: heal}
+      - {partition: &apart {shape: groups, groups: [[the-leader, the-spare], *old]}, from: before-heal, for: 3s}
+      - {power-cut: {on: *old}, from: before-heal, for: 50ms}
+      - {membership: {do: replace, on: the-follower, with: the-spare, unsafely: true}}
+    - [{partition: *apart, for: 3s, steps: heal}, {membership: {do: add, on: the-spare, unsafely: true}}]
 
 # The leader gets a second change while it cannot commit the first.
 two-changes:

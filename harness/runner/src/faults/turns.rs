@@ -232,7 +232,9 @@ impl Turns {
             let later = board.turns[first + 1..].iter();
             for at in first..=first + later.take_while(|it| it.follows_previous()).count() {
                 board.turns[at].stage = Stage::Over;
-                board.record(at, 0).description = FaultRecord::LEFT_OUT.into();
+                let record = board.record(at, 0);
+                record.is_left_out = true;
+                record.description = "skipped: the time of the search was over".into();
             }
         });
     }

@@ -37,8 +37,8 @@ use ordeal_control::cluster::Kind;
 use ordeal_playbook::Playbook;
 use ordeal_review::findings::known::Known;
 use ordeal_runner::{Plan, Progress};
+use ordeal_store::verdict::Results;
 use ordeal_store::verdict::failure::Failure;
-use ordeal_store::verdict::{FaultRecord, Results};
 use ordeal_store::{RunFolder, sweeps};
 use serde::{Deserialize, Serialize};
 
@@ -467,7 +467,7 @@ impl Hunter {
                 record.basic = results
                     .faults
                     .iter()
-                    .all(|it| it.description != FaultRecord::LEFT_OUT)
+                    .all(|it| !it.is_left_out)
                     .then_some(*number);
             }
             Part::Scene(task) => {

@@ -45,7 +45,7 @@ impl Hunter {
         let plans: Vec<Plan> = self
             .plans()
             .cloned()
-            .chain(self.scenes.upgrades())
+            .chain(self.scenes.demanding())
             .collect();
         let (place, labs, stages) = (
             self.place.clone(),

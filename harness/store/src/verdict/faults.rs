@@ -31,6 +31,9 @@ pub struct FaultRecord {
     outcome: Option<TurnOutcome>,
     /// True if the outcome is `effective`.
     installed: bool,
+    /// True if it was skipped because a search had no time left.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_left_out: bool,
     /// True if the fault was healed and verified.
     pub healed: bool,
     /// What is not held against the system because of this turn.
@@ -135,9 +138,6 @@ pub struct Settled {
 }
 
 impl FaultRecord {
-    /// The description of a turn for which a search had no time left.
-    pub const LEFT_OUT: &str = "skipped: the time of the search was over";
-
     /// The faults in the order in which reports number them: by time, and then those that never began.
     pub fn as_numbered(records: &[FaultRecord]) -> Vec<&FaultRecord> {
         let mut records = Vec::from_iter(records);
@@ -163,6 +163,7 @@ impl FaultRecord {
             grudge: Grudge::default(),
             outcome: Some(TurnOutcome::Uncertain),
             installed: false,
+            is_left_out: false,
             healed: false,
             excuses: Vec::new(),
             settled: None,

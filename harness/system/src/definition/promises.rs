@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ordeal_yaml::units::Span;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -28,6 +29,12 @@ pub struct Promises {
     /// True if a server stops working by design after a call to its disk has failed, until it is restarted.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub restart_after_disk_error: bool,
+    /// True if one voter may return with empty data folders, even while another one lags.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub survives_emptied_disk: bool,
+    /// The longest time in which it takes no write, although a majority of its voters reach each other.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub available_within: Option<Span>,
     /// Further faults that it must survive, written as in a playbook.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<serde_json::Value>,
@@ -75,6 +82,12 @@ pub struct Scene {
     pub needs: Option<String>,
     /// How much sooner than other scenes it is struck. The default is 1.
     pub worth: Option<std::num::NonZero<u8>>,
+    /// The number of voters, if it needs more than the usual. `promises.nodes` must have it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub voters: Option<usize>,
+    /// True if a majority stays connected, so that a hunt checks `promises.available_within` in it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_majority: bool,
 }
 
 /// The system as a sweep records it.

@@ -1,5 +1,5 @@
-//! The first runs of a hunt: one without faults, then each fault alone, on the leader and on a follower, and
-//! at last one in which the cluster grows.
+//! The first runs of a hunt: one without faults, then each fault alone, on the leader and on a follower, then
+//! one in which the cluster grows, and some for each promised kind of damage.
 
 use anyhow::Result;
 use ordeal_runner::Plan;
@@ -10,6 +10,9 @@ use super::Grammar;
 use super::words::{Role, Word};
 
 const FAULTS_PER_RUN: usize = 3;
+
+/// Most flipped bits are harmless, so each kind of damage gets this many runs, with this many turns.
+const DAMAGE: (usize, u32) = (2, 4);
 
 impl Grammar {
     fn usual_size(&self) -> usize {
@@ -26,7 +29,40 @@ impl Grammar {
 
     /// The number of these runs.
     pub(in super::super) fn basics(&self) -> usize {
-        self.single_faults() + usize::from(self.growth().is_some())
+        self.single_faults() + usize::from(self.growth().is_some()) + self.damages().count()
+    }
+
+    fn damages(&self) -> impl Iterator<Item = &Word> {
+        let words = self.sizes[&self.usual_size()]
+            .iter()
+            .filter(|it| it.kind() == "damage");
+        std::iter::repeat_n(words, DAMAGE.0).flatten()
+    }
+
+    /// A clean stop comes first. Many systems then drop the log from which they would repair their files.
+    fn damaged(&self, word: &Word, number: usize, random: &mut impl Rng) -> Result<Plan> {
+        let mut draft = self.variants[0].with("name", "hunt-basics");
+        draft.seed = draft.seed.wrapping_add(number as u64);
+        draft.keys["time"]["before"] = "6s".into();
+        let mut damage = word.on(&json!("one"), self.usual_size(), random);
+        (damage["from"], damage["for"], damage["times"]) =
+            ("recovery".into(), "500ms".into(), DAMAGE.1.into());
+        // No system survives damage to all its nodes in turn.
+        if matches!(
+            damage["damage"]["on"].as_str(),
+            Some("one" | "leader" | "follower")
+        ) || damage["damage"]["on"].is_null()
+        {
+            damage["damage"]["on"] = "the-follower".into();
+        }
+        let can_stop = self.fault_kinds().any(|it| it == "stop");
+        let stop = can_stop.then(|| json!({"stop": "all", "from": "recovery", "for": "50ms"}));
+        Ok(draft
+            .with(
+                "faults",
+                stop.into_iter().chain([damage]).collect::<Value>(),
+            )
+            .plan()?)
     }
 
     fn single_faults(&self) -> usize {
@@ -49,6 +85,8 @@ impl Grammar {
     pub(in super::super) fn basic(&self, number: usize, random: &mut impl Rng) -> Result<Plan> {
         if let Some(plan) = self.growth().filter(|_| number == self.single_faults()) {
             return Ok(plan);
+        } else if let Some(word) = self.damages().nth(self.basics() - 1 - number) {
+            return self.damaged(word, number, random);
         }
         let mut draft = self.variants[number % self.variants.len()].with("name", "hunt-basics");
         let (all, nodes, mut entries) = (self.basic_words(), self.usual_size(), Vec::new());

@@ -17,7 +17,6 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use ordeal_checker::Verdict;
-use ordeal_playbook::Cast;
 use ordeal_playbook::scenes;
 use ordeal_runner::Plan;
 use ordeal_runner::checks::scenes::beginning;
@@ -94,12 +93,9 @@ impl Scenes {
         );
         for (name, (scene, mut ways)) in known {
             let (mut obstacle, is_own) = (None, definition.promises.scenes.contains_key(&name));
-            ways.retain(|way| {
-                let is_too_small =
-                    !is_own && playbooks.nodes() < 3 && way.entries.iter().any(Cast::is_needed_by);
-                let why = is_too_small.then(|| "it needs three nodes".to_owned());
-                let why =
-                    why.or_else(|| playbooks.rehearsal(0, way).err().map(|it| it.to_string()));
+            ways.retain_mut(|way| {
+                playbooks.lengthen(&scene, way);
+                let why = playbooks.obstacle(subject, &scene, way, is_own);
                 why.map(|it| obstacle = Some(it)).is_none()
             });
             if let Some(why) = obstacle.clone().filter(|_| is_own) {
@@ -136,15 +132,12 @@ impl Scenes {
         })
     }
 
-    /// The plans that may need more than the episodes do, such as the files of an upgrade.
-    pub(super) fn upgrades(&self) -> impl Iterator<Item = Plan> {
-        let ways = self
-            .all
-            .iter()
-            .filter(|it| it.variant == 0)
-            .flat_map(|it| &it.ways);
-        ways.filter(|way| way.has_upgrade())
-            .filter_map(|it| self.playbooks.rehearsal(0, it).ok())
+    /// The plans that may need more than the episodes do, such as the files of an upgrade or a spare node.
+    pub(super) fn demanding(&self) -> impl Iterator<Item = Plan> {
+        let all = self.all.iter().filter(|it| it.variant == 0);
+        let ways = all.flat_map(|it| it.ways.iter().map(|way| (&it.scene, way)));
+        ways.filter(|(_, way)| way.has_upgrade() || way.has_spare())
+            .filter_map(|(scene, way)| self.playbooks.rehearsal(0, scene, way).ok())
     }
 
     pub(super) fn draw(&mut self) -> Result<Option<(Task, Plan)>> {
@@ -155,7 +148,9 @@ impl Scenes {
             own.rehearsal = Rehearsal::Running;
             let plan = Plan {
                 purpose: Some(format!("hunt: rehearsal of {}", own.name)),
-                ..self.playbooks.rehearsal(own.variant, &own.ways[0])?
+                ..self
+                    .playbooks
+                    .rehearsal(own.variant, &own.scene, &own.ways[0])?
             };
             return Ok(Some((Task::Rehearsal(at), plan)));
         }
@@ -165,7 +160,10 @@ impl Scenes {
     /// The cheapest strikes that can share a cluster with those of a staging.
     fn draw_strikes(&mut self, first: usize) -> Result<Option<(Task, Plan)>> {
         let (variant, is_single) = (self.all[first].variant, self.all[first].is_single());
-        let fits = |it: &Staging| it.variant == variant && it.is_single() == is_single;
+        let voters = self.all[first].scene.voters;
+        let fits = |it: &Staging| {
+            (it.variant, it.is_single(), it.scene.voters) == (variant, is_single, voters)
+        };
         let mut chosen = Vec::new();
         while chosen.len() < if is_single { 1 } else { STRIKES_PER_RUN }
             && let Some((_, (at, index))) = self.next_strike(fits)
@@ -185,7 +183,12 @@ impl Scenes {
         let acts: Vec<_> = acts
             .map(|(at, (strike, _))| (&self.all[*at].ways[0], strike))
             .collect();
-        let (mut plan, entries) = self.playbooks.with_strikes(variant, self.drawn, &acts)?;
+        let (mut plan, entries) = self.playbooks.with_strikes(
+            variant,
+            self.drawn,
+            &self.all[chosen[0].0].scene,
+            &acts,
+        )?;
         self.drawn += 1;
         let names: BTreeSet<&str> = chosen.iter().map(|it| &*self.all[it.0].name).collect();
         plan.purpose = Some(format!("hunt: scene {}", Vec::from_iter(names).join(", ")));
@@ -237,7 +240,7 @@ impl Scenes {
         let strikes = strikes.iter().zip(0..);
         let accounts = strikes.map(|(attempt, number)| {
             let (turn, has_come) = (results.faults.get(attempt.entry), has_come(attempt.entry));
-            let is_left_out = turn.is_some_and(|it| it.description == FaultRecord::LEFT_OUT);
+            let is_left_out = turn.is_some_and(|it| it.is_left_out);
             // If the cluster has recovered, only the scene itself can be why its turn never came. It must not be tried for ever.
             let may_be_hindered = number > 0 && has_failed;
             let counts = has_come || !(is_left_out || may_be_hindered);

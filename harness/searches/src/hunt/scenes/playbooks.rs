@@ -1,14 +1,20 @@
 //! The runs of a scene: its rehearsal, and those with strikes.
 
+use std::time::Duration;
+
 use anyhow::{Result, bail};
 use ordeal_playbook::scenes::Way;
-use ordeal_playbook::{Cue, FaultEntry};
+use ordeal_playbook::{Cast, Cue, FaultEntry};
 use ordeal_runner::{CallsFor, Plan};
-use ordeal_system::Promises;
+use ordeal_system::{Promises, Scene};
 use serde_json::{Value, json};
 
 use super::strikes::{Blow, Strike, lag, slowness};
+use crate::hunt::subject::Subject;
 use crate::promises::Draft;
+
+/// Writes count as failed when they time out, so an outage shows this much later.
+const PROOF_OF_OUTAGE: Duration = Duration::from_secs(8);
 
 /// The faults that go with the strikes of a system.
 #[derive(Default)]
@@ -36,7 +42,7 @@ impl Playbooks {
             promises: promises.clone(),
             ..Playbooks::default()
         };
-        let works = |entry: &Value| all.plan(0, 0, vec![entry.clone()]).is_ok();
+        let works = |entry: &Value| all.plan(&all.drafts[0], 0, vec![entry.clone()]).is_ok();
         let [add, promote, transfer] =
             ["add", "promote", "transfer"].map(|it| next(json!({"membership": it})));
         let add = if works(&add) {
@@ -86,8 +92,24 @@ impl Playbooks {
         loads
     }
 
-    fn plan(&self, variant: usize, number: usize, faults: Vec<Value>) -> Result<Plan> {
-        let mut draft = self.drafts[variant].with("name", "hunt-scene");
+    /// The founders of a scene's cluster, and all its nodes.
+    pub(super) fn size(&self, scene: &Scene, way: &Way) -> (usize, usize) {
+        let voters = scene.voters.unwrap_or(self.nodes() as usize);
+        (voters, voters + usize::from(way.has_spare()))
+    }
+
+    fn draft(&self, variant: usize, scene: &Scene, way: &Way) -> Draft {
+        let (founders, nodes) = self.size(scene, way);
+        let draft = self.drafts[variant].with("nodes", nodes);
+        if founders < nodes {
+            draft.with("founders", founders)
+        } else {
+            draft
+        }
+    }
+
+    fn plan(&self, draft: &Draft, number: usize, faults: Vec<Value>) -> Result<Plan> {
+        let mut draft = draft.with("name", "hunt-scene");
         draft.seed = draft.seed.wrapping_add(number as u64);
         let loads = Self::workloads(&draft, number);
         let plan = draft
@@ -107,8 +129,58 @@ impl Playbooks {
         Ok(plan)
     }
 
-    pub(super) fn rehearsal(&self, variant: usize, way: &Way) -> Result<Plan> {
-        let plan = self.plan(variant, 0, way.entries.iter().map(|it| json!(it)).collect())?;
+    /// Lets the faults of a scene last long enough to prove an outage.
+    pub(super) fn lengthen(&self, scene: &Scene, way: &mut Way) {
+        let Some(within) = self
+            .promises
+            .available_within
+            .filter(|_| scene.keeps_majority)
+        else {
+            return;
+        };
+        let open = way.entries.iter_mut().filter(|it| it.when.until.is_some());
+        for limit in open.flat_map(|it| &mut it.when.lasts) {
+            limit.mean.0 = limit.mean.0.max(within.0 + PROOF_OF_OUTAGE);
+        }
+    }
+
+    /// Why a hunt cannot bring a scene about in this way. A scene of the system's own file is its own promise.
+    pub(super) fn obstacle(
+        &self,
+        subject: &Subject,
+        scene: &Scene,
+        way: &Way,
+        is_own: bool,
+    ) -> Option<String> {
+        let (voters, nodes) = self.size(scene, way);
+        if !is_own && voters < 3 && way.entries.iter().any(Cast::is_needed_by) {
+            Some("it needs three nodes".into())
+        } else if (1..nodes).contains(&subject.hosts.len()) {
+            Some(format!("it needs {nodes} hosts"))
+        } else if !subject.sizes.contains(&voters) {
+            Some(format!("it needs {voters} in `promises.nodes`"))
+        } else if !is_own && way.has_damage() && !self.promises.survives_emptied_disk {
+            Some("it needs `promises.survives_emptied_disk`".into())
+        } else {
+            self.rehearsal(0, scene, way).err().map(|it| it.to_string())
+        }
+    }
+
+    pub(super) fn rehearsal(&self, variant: usize, scene: &Scene, way: &Way) -> Result<Plan> {
+        let mut draft = self.draft(variant, scene, way);
+        // Only here, because a strike can take the majority away.
+        if let Some(within) = self
+            .promises
+            .available_within
+            .filter(|_| scene.keeps_majority)
+        {
+            let kinds: Vec<_> = way.entries.iter().map(|it| it.fault.kind()).collect();
+            draft = draft.with(
+                "expect",
+                json!({"available": {"within": within, "despite": kinds}}),
+            );
+        }
+        let plan = self.plan(&draft, 0, way.entries.iter().map(|it| json!(it)).collect())?;
         Ok(Plan {
             records_calls: (!plan.system.definition.data.is_empty()).then_some(CallsFor::Steps),
             ..plan
@@ -151,6 +223,7 @@ impl Playbooks {
         &self,
         variant: usize,
         number: usize,
+        first: &Scene,
         acts: &[(&Way, &Strike)],
     ) -> Result<(Plan, Vec<usize>)> {
         let (mut faults, mut entries) = (Vec::new(), Vec::new());
@@ -184,6 +257,9 @@ impl Playbooks {
             self.can_kill
                 .then(|| next(json!({"kill": "all", "for": "50ms"}))),
         );
-        Ok((self.plan(variant, number, faults)?, entries))
+        Ok((
+            self.plan(&self.draft(variant, first, acts[0].0), number, faults)?,
+            entries,
+        ))
     }
 }

@@ -122,6 +122,11 @@ impl Staging {
 
     /// The cost of each strike that is left.
     pub(super) fn costs(&self) -> impl Iterator<Item = f64> {
+        let of_cluster = if self.is_single() || self.scene.voters.is_some() {
+            3.0
+        } else {
+            1.0
+        };
         let (variant, left) = (self.variant as f64, self.left.iter());
         left.filter(|_| !self.ways.is_empty()).map(
             move |Pending {
@@ -137,14 +142,18 @@ impl Staging {
                 };
                 let repeated = strike.blow().map_or(0, |it| self.drawn[it as usize]);
                 let of_repetition = 1.0 + f64::from(repeated) / BLOWS_PER_DOUBLING;
-                self.weigh(strike.cost() * factor * of_repetition * f64::from(1 + attempts))
+                self.weigh(
+                    of_cluster * strike.cost() * factor * of_repetition * f64::from(1 + attempts),
+                )
             },
         )
     }
 
-    /// A node can only be upgraded once, so such a scene has a run to itself.
+    /// An upgrade, a spare node and a disk are used up, so such a scene has a run to itself.
     pub(super) fn is_single(&self) -> bool {
-        self.ways.first().is_some_and(Way::has_upgrade)
+        self.ways
+            .first()
+            .is_some_and(|it| it.has_upgrade() || it.has_spare() || it.has_damage())
     }
 
     pub(super) fn plan(&mut self, strikes: impl Iterator<Item = Strike>) {
@@ -158,7 +167,11 @@ impl Staging {
         let factors = [
             self.name.clone(),
             self.variant.to_string(),
-            strike.class().unwrap_or_default(),
+            // Unlike its class, the event tells a usual call from the same one in the middle of an update.
+            strike
+                .step()
+                .map(|it| it.event.to_string())
+                .unwrap_or_default(),
             strike.kind().to_string(),
         ];
         let hasher = BuildHasherDefault::<DefaultHasher>::default();
@@ -166,7 +179,10 @@ impl Staging {
         Pending {
             pairs: pairs
                 .map(|(one, other)| hasher.hash_one((one, other, &factors[one], &factors[other]))),
-            cell: strike.cell(),
+            // A damaged node may crash, so a strike on it shows less.
+            cell: strike
+                .cell()
+                .filter(|_| !self.ways.iter().any(Way::has_damage)),
             strike,
             attempts,
         }

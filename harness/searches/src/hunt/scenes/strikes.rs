@@ -103,23 +103,15 @@ impl Strike {
         }
     }
 
-    /// The class of its call or its message.
-    pub(super) fn class(&self) -> Option<String> {
-        self.step().map(|step| match &step.call {
-            Some((call, files)) => format!("{} {files}", Source::Call(*call)),
-            None => step.event.to_string(),
-        })
-    }
-
     pub(super) fn cell(&self) -> Option<Cell> {
-        self.step()?.call.as_ref()?;
+        let (call, files) = self.step()?.call.as_ref()?;
         let harm = match self.blow()? {
             Blow::Kill | Blow::PowerCut => Harm::Crash,
             Blow::Error => Harm::Error,
             _ => return None,
         };
         Some(Cell {
-            class: self.class()?,
+            class: format!("{} {files}", Source::Call(*call)),
             harm,
         })
     }
