@@ -103,7 +103,7 @@ pub(super) async fn boot(
         doubt(deployed, is_in_init, seen).await?
     };
     for problem in &mut problems {
-        problem.doubt = doubt.map(str::to_owned);
+        problem.doubt = doubt.map(Into::into);
     }
     seen.recovery = Some(Observed {
         members: system.nodes.iter().map(|it| it.name.clone()).collect(),

@@ -12,6 +12,7 @@ use super::crashes::{self, Evidence};
 use crate::tally::Unread;
 
 const NOT_RECOVERED: &str = "not-recovered";
+pub(crate) const OVERLOADED: &str = "the machine was overloaded";
 const LOST: &str = "lost-data";
 
 /// The most problems that a report explains.
@@ -35,10 +36,34 @@ pub(crate) struct Problem {
     pub description: String,
     /// The last lines of the node's log.
     pub log: String,
-    /// Why it may not be the system's fault.
-    pub doubt: Option<String>,
+    pub doubt: Option<Doubt>,
     pub time_ns: u64,
     pub(crate) ailment: Ailment,
+}
+
+/// Why a [`Problem`] may not be the system's fault.
+#[derive(Debug, Clone)]
+pub(crate) struct Doubt {
+    reason: String,
+    is_of_load: bool,
+}
+
+impl Doubt {
+    pub(crate) fn of_load(details: &str) -> Doubt {
+        Doubt {
+            reason: format!("{OVERLOADED}{details}"),
+            is_of_load: true,
+        }
+    }
+}
+
+impl<T: AsRef<str>> From<T> for Doubt {
+    fn from(reason: T) -> Doubt {
+        Doubt {
+            reason: reason.as_ref().into(),
+            is_of_load: false,
+        }
+    }
 }
 
 /// The kind of a [`Problem`].
@@ -131,6 +156,10 @@ pub(crate) fn judge(
         }
         _ => Property::new(RECOVERY, verdict, first.map(|(_, (_, text))| text.clone())),
     };
+    property.is_due_to_load = verdict == Verdict::Unknown
+        && first
+            .and_then(|it| it.0.doubt.as_ref())
+            .is_some_and(|it| it.is_of_load);
     let report = &mut property.report;
     for (problem, (_, text)) in &judged {
         report
@@ -186,10 +215,28 @@ impl Case<'_> {
             time_ns: first_ns.or(Some(problem.time_ns)),
             explanation: [
                 vec![text.to_owned()],
+                Vec::from_iter(
+                    self.note_on_disk_errors().filter(|_| {
+                        matches!(problem.ailment, Ailment::Unready | Ailment::Unserved)
+                    }),
+                ),
                 crashes::quote_error(error, &problem.log),
             ]
             .concat(),
         }
+    }
+
+    /// A node whose disk has failed may hold up the others.
+    fn note_on_disk_errors(&self) -> Option<String> {
+        let failed = self
+            .faults
+            .iter()
+            .filter(|it| it.is_effective() && it.kind == "disk" && it.strain() == Strain::Shortage);
+        let nodes: std::collections::BTreeSet<_> = failed.flat_map(|it| &it.targets).collect();
+        (!nodes.is_empty()).then(|| format!(
+            "calls to the disk have failed on {}; if the system needs a restart after that, say so with `promises.restart_after_disk_error`",
+            ordeal_control::names::join(nodes, " ")
+        ))
     }
 
     fn excuse(&self, node: &str) -> Option<(&FaultRecord, Verdict)> {
@@ -242,7 +289,13 @@ impl Case<'_> {
         let lacks = self
             .has_shortage(problem)
             .then(|| "a host has run out of memory or disk space".to_owned());
-        problem.doubt.clone().or(of_others).or(late_exit).or(lacks)
+        problem
+            .doubt
+            .clone()
+            .map(|it| it.reason)
+            .or(of_others)
+            .or(late_exit)
+            .or(lacks)
     }
 
     /// True if a host lacked something that no fault had taken from it.

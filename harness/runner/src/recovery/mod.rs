@@ -13,11 +13,11 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use ordeal_playbook::Tolerance;
-use ordeal_store::verdict::{Behaviour, FaultRecord, OVERLOADED, excuses};
+use ordeal_store::verdict::{Behaviour, FaultRecord, excuses};
 use ordeal_system::{Configuration, Members, Node};
 
 use super::checks::crashes::LOG_LINES_SHOWN;
-use super::checks::recovery::{Ailment, Observed, Problem};
+use super::checks::recovery::{Ailment, Doubt, OVERLOADED, Observed, Problem};
 use super::recorder::Recorder;
 use super::tally::{Access, Unserved};
 use super::{Deployed, RunContext};
@@ -446,7 +446,7 @@ impl<'a> Recovery<'a> {
             _ => None,
         });
         let overloaded = (is_starved && !self.has_had_its_time())
-            .then(|| format!("{OVERLOADED}, so it may only be slow"));
+            .then(|| Doubt::of_load(", so it may only be slow"));
         for (at, problem) in problems.iter_mut().enumerate() {
             let member = self
                 .members
@@ -457,7 +457,8 @@ impl<'a> Recovery<'a> {
                 it.is_ready() || (!it.keeps_exiting() && self.is_anyone_working(unserved))
             });
             let of_machine = unreachable
-                .clone()
+                .as_ref()
+                .map(Doubt::from)
                 .or(overloaded.clone().filter(|_| may_be_slow));
             problem.doubt = problem.doubt.take().or(of_machine);
             if let Some(member) = member.filter(|_| at < MEMBERS_SAMPLED_MAX) {
@@ -573,16 +574,16 @@ impl<'a> Recovery<'a> {
     }
 
     /// Why the system may not be to blame for operations that fail.
-    fn doubt_about(&self, unserved: &Unserved) -> Option<String> {
+    fn doubt_about(&self, unserved: &Unserved) -> Option<Doubt> {
         if unserved.has_other_cause {
             Some("the client, or the size of the data, may be the cause".into())
         } else if unserved.has_timed_out
             && let Some(earlier) = &self.own_waits
             && let Some(wait) = OwnWaits::read(THREADS).starvation_since(earlier)
         {
-            Some(format!(
-                "{OVERLOADED}: Ordeal waited {wait:.0?} for each turn on a processor"
-            ))
+            Some(Doubt::of_load(&format!(
+                ": Ordeal waited {wait:.0?} for each turn on a processor"
+            )))
         } else {
             (!unserved.is_proven).then(|| "too few operations were tried to be sure".into())
         }

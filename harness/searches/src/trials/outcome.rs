@@ -3,7 +3,7 @@
 use ordeal_checker::Verdict;
 use ordeal_review::report::clip;
 use ordeal_store::verdict::failure::Failure;
-use ordeal_store::verdict::{Coverage, OVERLOADED, Property, RECOVERY, Results};
+use ordeal_store::verdict::{Coverage, Property, RECOVERY, Results};
 
 const ERROR_BYTES_MAX: usize = 1000;
 
@@ -89,7 +89,7 @@ fn unknown_recovery(results: &Results) -> Option<&Property> {
 /// True if a run might have been invalid on an idle machine.
 pub(crate) fn is_due_to_load(results: &Results) -> bool {
     results.first(Verdict::Invalid).is_none()
-        && unknown_recovery(results).is_some_and(|it| it.reason.contains(OVERLOADED))
+        && unknown_recovery(results).is_some_and(|it| it.is_due_to_load)
 }
 
 #[cfg(test)]
@@ -153,14 +153,15 @@ mod tests {
 
     #[test]
     fn only_a_recovery_that_the_load_has_left_unknown_is_due_to_it() {
-        let with = |verdict, reason: &str| {
-            let property = Property::new(RECOVERY, verdict, Some(reason.into()));
+        let with = |verdict, is_due_to_load| {
+            let property = Property {
+                is_due_to_load,
+                ..Property::new(RECOVERY, verdict, None)
+            };
             Results::unfinished(false).with_properties(vec![property])
         };
-        let starved = format!("n1 was not ready; but {OVERLOADED}");
-        assert!(is_due_to_load(&with(Verdict::Unknown, &starved)));
-        assert!(!is_due_to_load(&with(Verdict::Invalid, &starved)));
-        let unreachable = "n1 was not ready; but the host of n1 does not work";
-        assert!(!is_due_to_load(&with(Verdict::Unknown, unreachable)));
+        assert!(is_due_to_load(&with(Verdict::Unknown, true)));
+        assert!(!is_due_to_load(&with(Verdict::Invalid, true)));
+        assert!(!is_due_to_load(&with(Verdict::Unknown, false)));
     }
 }

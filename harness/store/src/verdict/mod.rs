@@ -80,6 +80,9 @@ pub struct Property {
     pub verdict: Verdict,
     /// Why the property does not hold or could not be decided. Empty if it holds.
     pub reason: String,
+    /// True if it is unknown because the daemons or the harness had to wait for their machine.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_due_to_load: bool,
     /// The checker's report, as `ordeal check --json` prints it.
     #[schemars(with = "Value")]
     pub report: Report,
@@ -90,9 +93,6 @@ pub const CRASHES: &str = "crashes";
 
 /// The name of the property that every member serves again after the faults.
 pub const RECOVERY: &str = "recovery";
-
-/// Part of the reason for which [`RECOVERY`] is unknown, if the daemons had to wait for their machine.
-pub const OVERLOADED: &str = "the machine was overloaded";
 
 /// The name of the property that nodes at the same position of the log have the same data.
 pub const REPLICAS: &str = "replicas";
@@ -128,6 +128,7 @@ impl Property {
     pub fn from_report(name: &str, report: Report) -> Property {
         Property {
             name: name.into(),
+            is_due_to_load: false,
             verdict: report.verdict,
             reason: report.reason.clone().unwrap_or_default(),
             report,
