@@ -54,7 +54,7 @@ pub enum NemesisError {
     Reboot { host: String, why: String },
     #[error("upgrade failed: {0}")]
     Upgrade(String),
-    #[error("no node reports the members")]
+    #[error("no node reports the members; `members.view` should need no quorum")]
     MembersUnknown,
     #[error("membership change skipped as unsafe: {0}")]
     Unsafe(String),

@@ -42,6 +42,9 @@ pub struct Node {
     pub peer_address: String,
     /// True if the node is not an initial member and waits to be added.
     pub joins: bool,
+    /// How often a run has added it to the members.
+    #[serde(default)]
+    pub join_count: u64,
     /// Its roles, in the order of their start. They are set when a system is compiled.
     #[serde(default)]
     pub roles: Vec<String>,
@@ -56,12 +59,13 @@ pub struct Node {
 impl Serialize for Node {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let has_roles = !self.roles.is_empty();
-        let mut node = serializer.serialize_struct("Node", 5 + usize::from(has_roles))?;
+        let mut node = serializer.serialize_struct("Node", 6 + usize::from(has_roles))?;
         node.serialize_field("name", self.name_in_system())?;
         node.serialize_field("id", &self.id)?;
         node.serialize_field("address", &self.address)?;
         node.serialize_field("peer_address", &self.peer_address)?;
         node.serialize_field("joins", &self.joins)?;
+        node.serialize_field("join_count", &self.join_count)?;
         if has_roles {
             node.serialize_field("roles", &self.roles)?;
         }
@@ -79,6 +83,7 @@ impl Node {
             peer_address: address.clone(),
             address,
             joins,
+            join_count: 0,
             roles: Vec::new(),
             own_name: None,
             moved_from: None,
@@ -222,7 +227,7 @@ impl System {
     /// True if a node runs only while it is a member.
     pub fn starts_when_added(&self) -> bool {
         let members = self.definition.members.as_ref();
-        members.is_some_and(|members| members.starts == Starts::WhenAdded)
+        members.is_some_and(|members| members.starts != Starts::WithAll)
     }
 
     pub fn node(&self, name: &str) -> Option<&Node> {

@@ -359,6 +359,8 @@ pub enum Starts {
     WithAll,
     /// When they are added, with empty data folders. They are stopped after removal.
     WhenAdded,
+    /// The same, but just before the request, for a system that only adds a node that runs.
+    BeforeAdding,
 }
 
 /// A request for the membership, and expressions over the response.

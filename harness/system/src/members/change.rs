@@ -7,7 +7,7 @@ use minijinja::value::{Serde, Value};
 use super::configuration::{Change, ChangeStep, Join};
 use super::{Members, Observation};
 use crate::Node;
-use crate::definition::{MembersDefinition, Query};
+use crate::definition::{MembersDefinition, Query, Starts};
 use crate::probe::query::{CompiledQuery, Timeouts};
 use crate::template::variables::MEMBER;
 
@@ -18,7 +18,7 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 const LEADER_ALONE: Duration = Duration::from_secs(8);
 
 /// Interval between checks whether a change has taken effect.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A learner this close to the end of the log has caught up: a growing log is never fully reached.
 const CAUGHT_UP_LAG_MAX: u64 = 64;
@@ -158,7 +158,7 @@ impl Members {
             if is_done {
                 if tried && !accepted {
                     // It was accepted, and the response was lost.
-                    self.start_added(change, target).await?;
+                    self.start_at(Starts::WhenAdded, change, target).await?;
                 }
                 return match (change, other) {
                     (Change::Remove, _) => self.stop_removed(target).await,
@@ -167,16 +167,17 @@ impl Members {
                 };
             }
             let deputy = self.deputy(&now, start.elapsed()).filter(|_| is_new);
+            let members = now.configuration.clone();
             if !accepted && let Some(leader) = deputy.or_else(|| self.coordinator(now, target)) {
+                if is_new && !tried {
+                    self.prepare_addition(change, target, members.as_ref())
+                        .await?;
+                }
                 tried = true;
                 // The cluster knows a member by its former address until it is readdressed.
                 let known = |name: &str| {
-                    let node = self.system.node(name)?;
-                    Some(if is_new {
-                        node.clone()
-                    } else {
-                        node.before_move()
-                    })
+                    let node = self.counted(self.system.node(name)?);
+                    Some(if is_new { node } else { node.before_move() })
                 };
                 match self
                     .ask(&request, leader, known(target), other.and_then(known))
@@ -184,7 +185,7 @@ impl Members {
                 {
                     Ok(()) => {
                         accepted = true;
-                        self.start_added(change, target).await?;
+                        self.start_at(Starts::WhenAdded, change, target).await?;
                     }
                     // It may only have refused because it does not lead.
                     Err(_) if deputy.is_some() => {}
@@ -257,32 +258,6 @@ impl Members {
             !is_there(&old)
         };
         node.addresses().into_iter().all(is_there) && is_old_gone
-    }
-
-    /// Starts a node that has been added, if it did not run before.
-    pub async fn start_added(&self, change: Change, target: &str) -> Result<(), String> {
-        if !matches!(change, Change::Add | Change::AddLearner) || !self.system.starts_when_added() {
-            return Ok(());
-        }
-        let deployment = self.deployment.as_ref();
-        let deployment = deployment.ok_or("this command cannot start added nodes")?;
-        let known = self.configuration().await.unwrap_or_default();
-        let is_member = |node: &&Node| node.name == target || known.contains(&node.name);
-        let members: Vec<&Node> = self.system.nodes.iter().filter(is_member).collect();
-        let node = self.system.node(target).ok_or("no such node")?;
-        let started = deployment.start_added(node, &members).await;
-        started.map_err(|error| format!("{target} was added but does not start: {error:#}"))
-    }
-
-    /// Stops a node that has been removed, in systems where only members run.
-    async fn stop_removed(&self, name: &str) -> Result<(), String> {
-        match (self.system.node(name), &self.deployment) {
-            (Some(node), Some(deployment)) if self.system.starts_when_added() => {
-                let ended = deployment.stop_removed(node).await;
-                ended.map_err(|error| format!("{name} was removed but is still running: {error:#}"))
-            }
-            _ => Ok(()),
-        }
     }
 
     /// Compiles a change. A request without an address of its own goes to that of the view.

@@ -2,6 +2,7 @@
 
 mod change;
 pub(crate) mod configuration;
+mod newcomers;
 mod operated;
 mod tolerance;
 
@@ -29,6 +30,8 @@ pub struct Members {
     definition: MembersDefinition,
     view: CompiledView,
     again: Expr,
+    /// By the names of the nodes.
+    join_counts: std::sync::Mutex<BTreeMap<String, u64>>,
     operated: Option<operated::Operated>,
 }
 
@@ -74,6 +77,7 @@ impl Members {
                 lag: engine.optional(view.lag.as_deref(), &names)?,
             },
             again: or_default(&definition.again, "false")?,
+            join_counts: BTreeMap::new().into(),
             operated: None,
             probes,
             deployment,

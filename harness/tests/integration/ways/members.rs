@@ -62,3 +62,18 @@ fn a_change_that_ends_in_an_error_is_replayed_and_reported() {
         "uncertain"
     );
 }
+
+#[test]
+fn a_node_can_run_before_it_is_added_and_its_joins_are_counted() {
+    let Some(site) = site() else { return };
+    // It only adds a node that listens, and that joins for the first time.
+    let add = r#"[bash, -ec, '[ $2 = 1 ]; exec 3<>/dev/tcp/$1/8000 3<>/dev/tcp/127.0.0.1/8000; printf "POST /join/$0 HTTP/1.0\r\n\r\n" >&3; cat <&3',
+        "{{ target.name }}", "{{ target.address }}", "{{ target.join_count }}"]"#;
+    for (starts, outcome) in [("before-adding", "effective"), ("when-added", "uncertain")] {
+        let members = MEMBERS.replace("when-added", starts);
+        site.extend(&members.replace(r#"{method: POST, path: "/join/{{ target.name }}"}"#, add));
+        site.ordeal("run test.yaml --set flaw=none")
+            .exits(if outcome == "effective" { 0 } else { 2 });
+        assert_eq!(site.latest("results.json")["faults"][0]["outcome"], outcome);
+    }
+}
