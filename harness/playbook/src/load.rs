@@ -57,7 +57,7 @@ impl Loaded {
 }
 
 /// Loads a playbook and checks it. `set` overrides the defaults of its parameters, and with names
-/// such as `system.port` those of its system.
+/// such as `system.port` those of its system. The prefix is only needed if both have the name.
 pub fn load(file: &Path, set: &BTreeMap<String, String>) -> Result<Loaded, YamlError> {
     let source = Source::read(&find(file)?)?;
     if let Ok(Document::System) = source.kind() {
@@ -72,13 +72,26 @@ pub fn load(file: &Path, set: &BTreeMap<String, String>) -> Result<Loaded, YamlE
     }
     let (mut defaults, mut included) = (BTreeMap::new(), Vec::new());
     add_defaults(&source, set, 0, &mut defaults, &mut included)?;
-    let (of_system, own): (BTreeMap<_, _>, BTreeMap<_, _>) = set
+    let (own, mut of_system): (BTreeMap<_, _>, BTreeMap<_, _>) = set
         .clone()
         .into_iter()
-        .partition(|(name, _)| name.starts_with(OF_SYSTEM) && !defaults.contains_key(name));
+        .partition(|(name, _)| defaults.contains_key(name));
     let mut parameters = parameters::values(&source, &defaults, &own)?;
-    let source = resolve(&source, &parameters, 0)?;
-    let mut loaded = parse(source)?;
+    let mut loaded = parse(resolve(&source, &parameters, 0)?)?;
+    for (name, value) in of_system
+        .clone()
+        .into_iter()
+        .filter(|it| !it.0.starts_with(OF_SYSTEM))
+    {
+        let system = ordeal_system::find(&loaded.playbook.system.name, &loaded.folder());
+        if !system.is_ok_and(|it| ordeal_system::has_parameter(&it, &name)) {
+            return Err(parameters::unknown(&source, &defaults, &name));
+        }
+        of_system.remove(&name);
+        of_system
+            .entry(format!("{OF_SYSTEM}{name}"))
+            .or_insert(value);
+    }
     loaded
         .playbook
         .system

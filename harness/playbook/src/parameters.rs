@@ -82,6 +82,22 @@ impl Parameter {
     }
 }
 
+/// The error for a name in `--set`.
+pub(super) fn unknown(
+    source: &Source,
+    parameters: &BTreeMap<String, Parameter>,
+    name: &str,
+) -> YamlError {
+    source.at(
+        source.place(&["parameters".into()]),
+        format!("--set {name}: the playbook has no such parameter"),
+        Some(match nearest(name, parameters.keys().map(String::as_str)) {
+            Some(near) => format!("did you mean `{near}`?"),
+            None => "nor has its system; declare the name under `parameters`".into(),
+        }),
+    )
+}
+
 /// The values of all parameters: their defaults, overridden by `set`.
 pub(super) fn values(
     source: &Source,
@@ -94,15 +110,7 @@ pub(super) fn values(
     let mut values: BTreeMap<String, String> = defaults.collect();
     for (name, value) in set {
         let Some(parameter) = parameters.get(name) else {
-            let hint = nearest(name, values.keys().map(String::as_str));
-            return Err(source.at(
-                source.place(&["parameters".into()]),
-                format!("--set {name}: the playbook has no such parameter"),
-                Some(match hint {
-                    Some(near) => format!("did you mean `{near}`?"),
-                    None => format!("use `--set system.{name}=…` for a parameter of the system, or declare the name under `parameters`"),
-                }),
-            ));
+            return Err(unknown(source, parameters, name));
         };
         let value = parameter.convert(value).map_err(|expected| {
             let why = format!(

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 #[derive(Debug, Args)]
 pub(super) struct Set {
-    /// Set a parameter of the playbook, or, as system.NAME, one of its system
+    /// Set a parameter of the playbook, or else of its system; system.NAME always means the system
     #[arg(long = "set", value_name = "NAME=VALUE", value_parser = parameter)]
     values: Vec<(String, String)>,
 }

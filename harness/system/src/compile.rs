@@ -39,6 +39,15 @@ pub fn compile(
     compile_merged(&merged.source, bases, with, nodes).map_err(|error| merged.locate(error))
 }
 
+/// True if a system file, or one that it extends, has a parameter.
+pub fn has_parameter(source: &Source, name: &str) -> bool {
+    let merged = extends::merge(source).ok().flatten();
+    let source = merged.as_ref().map_or(source, |(merged, _)| &merged.source);
+    source
+        .parse::<Definition>()
+        .is_ok_and(|it| it.parameters.contains_key(name))
+}
+
 /// Compiles a text that includes all that it extends.
 fn compile_merged(
     source: &Source,

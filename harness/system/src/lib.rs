@@ -35,7 +35,7 @@ pub mod workload;
 pub use client::answer::{Answer, ClientFailure, Exchange, Outcome, Refusal, UNREADABLE_VALUE};
 pub use client::program::{LocalProgram, Rendered, Turn};
 pub use client::{Client, Connection, sdk};
-pub use compile::compile;
+pub use compile::{compile, has_parameter};
 pub use definition::extends::{Bases, is_complete};
 pub use definition::find::find;
 pub use definition::parameters::check_parameters;
