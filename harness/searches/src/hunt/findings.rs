@@ -33,6 +33,8 @@ struct StoredRun {
     occurrences: Vec<Occurrence>,
     /// Each signature, with a pattern of `--known` that matches it.
     matches: BTreeSet<(String, String)>,
+    /// Each signature that `--known` matches, with a later anomaly of its history that it does not.
+    uncovered: BTreeSet<(String, String)>,
     is_miss: bool,
     /// The reason, if it is unknown and no miss.
     doubt: Option<String>,
@@ -59,6 +61,9 @@ pub(super) struct HuntFinding {
     pub(super) reason: String,
     /// True if `--known` matches it, or the list of known findings has it.
     pub(super) known: bool,
+    /// The further anomalies of its histories that keep it from being known, because `--known` does not match them.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) uncovered: BTreeSet<String>,
     /// The runs of the search. If these do not have it, the other runs of the hunt.
     pub(super) runs: Vec<String>,
     /// The number of all runs of the hunt that have it.
@@ -90,6 +95,15 @@ impl StoredRun {
                 .filter(|it| is_match(it, it.evidence(&results).as_ref(), pattern));
             matches.extend(matching.map(|it| (it.signature(), pattern.clone())));
         }
+        let is_matched = |failure: &Failure| matches.iter().any(|it| it.0 == failure.signature());
+        let mut uncovered = BTreeSet::new();
+        for first in Failure::all(&results).into_iter().filter(is_matched) {
+            let later = first
+                .later(&results)
+                .into_iter()
+                .filter(|it| !is_matched(it));
+            uncovered.extend(later.map(|it| (first.signature(), it.heading())));
+        }
         let is_miss = findings::is_miss(&record, &results);
         Some(StoredRun {
             path: sweeps::path_in(store, &folder),
@@ -98,6 +112,7 @@ impl StoredRun {
                 .then(|| results.reason().unwrap_or_default()),
             purpose: record.purpose,
             matches,
+            uncovered,
             is_miss,
             folder,
         })
@@ -203,6 +218,12 @@ impl StoreView {
                 .iter()
                 .any(|own| own.0 == it.failure.signature())
         });
+        let uncovered = seen.iter().flat_map(|(it, run)| {
+            run.uncovered
+                .iter()
+                .filter(|own| own.0 == it.failure.signature())
+        });
+        let uncovered: BTreeSet<String> = uncovered.map(|it| it.1.clone()).collect();
         // A smaller run can have another finding than the run that it came from, which then must not be shrunk again.
         let is_own = |path: &String| seen.iter().any(|it| it.1.path == *path);
         let shrunk = self
@@ -220,7 +241,8 @@ impl StoreView {
             verdict: first.failure.verdict(),
             failure: first.failure.clone(),
             reason: first.reason.clone(),
-            known: is_matched || finding.state == State::Known,
+            known: (is_matched && uncovered.is_empty()) || finding.state == State::Known,
+            uncovered,
             runs: runs.map(|it| it.1.path.clone()).collect(),
             seen: seen.len(),
             smallest: shrunk

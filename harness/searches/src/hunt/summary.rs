@@ -147,6 +147,9 @@ impl Summary {
         for it in self.findings.iter().filter(|it| it.symptom_of == Some(at)) {
             writeln!(f, "  with it:    {} {}", it.id, it.title)?;
         }
+        for anomaly in &finding.uncovered {
+            writeln!(f, "  with it:    {anomaly}, which --known does not match")?;
+        }
         if finding.verdict == Verdict::Unknown {
             writeln!(
                 f,

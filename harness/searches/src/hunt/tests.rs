@@ -14,7 +14,7 @@ struct Hunted {
 }
 
 impl Hunted {
-    /// Each word of a run is a property that has failed, `!ERROR` for a crash, or `?ERROR` for an exit.
+    /// Each word of a run is a property that has failed, `+NAME` for one with two anomalies, `!ERROR` for a crash, or `?ERROR` for an exit.
     fn new(runs: &[&str]) -> Hunted {
         let mut hunted = Hunted {
             store: tempfile::tempdir().unwrap(),
@@ -37,6 +37,20 @@ impl Hunted {
             let (behaviour, verdict, note): (_, _, fn(_, &mut _)) = match &word[..1] {
                 "!" => ("crashes", Verdict::Invalid, Incident::note_in),
                 "?" => ("exits", Verdict::Unknown, Incident::note_undecided_in),
+                "+" => {
+                    let violation = |name| ordeal_store::verdict::Violation {
+                        name,
+                        description: "wrong".into(),
+                        time_ns: 0,
+                    };
+                    let mut both =
+                        Property::new(&word[1..], Verdict::Invalid, Some("wrong".into()));
+                    both.report.anomalies =
+                        Property::observed("", &["lost", "duplicate"].map(violation))
+                            .report
+                            .anomalies;
+                    return both;
+                }
                 _ => return Property::new(word, Verdict::Invalid, Some("wrong".into())),
             };
             let mut crashes = Property::new("crashes", verdict, None);
@@ -176,4 +190,20 @@ fn a_hunt_does_not_pass_unless_a_fault_had_an_effect() {
     summary.faults = [("kill".into(), 0)].into();
     assert_eq!(summary.exit(), Exit::Unknown);
     assert_says(&summary, &["proves nothing"]);
+}
+
+#[test]
+fn a_pattern_that_matches_the_first_anomaly_hides_no_later_one() {
+    for one in ["^lost in", "^duplicate in"] {
+        assert_eq!(
+            Hunted::new(&["+queue"]).summary(&[one]).exit(),
+            Exit::Invalid
+        );
+    }
+    assert_eq!(
+        Hunted::new(&["+queue"])
+            .summary(&["^(lost|duplicate) in"])
+            .exit(),
+        Exit::Valid
+    );
 }

@@ -36,9 +36,9 @@ pub struct Summary {
     is_complete: bool,
     total: Counts,
     models: BTreeMap<Model, Counts>,
-    findings: Vec<Finding>,
+    findings: Vec<FailingStates>,
     /// The causes that no real run has shown.
-    unconfirmed: Vec<Finding>,
+    unconfirmed: Vec<FailingStates>,
     /// The classes whose call did not occur in any real run.
     not_reached: Vec<String>,
     notes: Vec<String>,
@@ -58,9 +58,9 @@ struct Counts {
     classes_tried: usize,
 }
 
-/// The states that fail for one reason.
+/// A way to a finding of the store: the states that fail for one reason.
 #[derive(Debug, Default, Serialize)]
-struct Finding {
+struct FailingStates {
     /// Those of the store's finding. Several reasons can lead to the same one.
     id: Option<String>,
     title: Option<String>,
@@ -144,7 +144,7 @@ pub(super) fn progress(
     let new = proven.iter().filter(|it| announced.insert(**it));
     let new = new.map(|it| format!("confirmed: {}", work.points[*it].describe(work.timeline)));
     let counts = format!(
-        "{}; findings: {}, candidates: {}",
+        "{}; confirmed: {}, candidates: {}",
         Counts::of(work.points, all, shard.iter()),
         proven.len(),
         causes.len() - proven.len()
@@ -152,9 +152,17 @@ pub(super) fn progress(
     new.chain([counts]).collect()
 }
 
-impl Finding {
+impl FailingStates {
+    fn heading(&self) -> String {
+        match (self.id.as_ref().zip(self.title.as_ref()), &self.run) {
+            (Some((id, title)), _) => format!("{id} {title}"),
+            (None, Some(_)) => "invalid".into(),
+            (None, None) => "unconfirmed".into(),
+        }
+    }
+
     /// Adds the violation of an invalid run.
-    fn shown_by(mut self, run: &Path, results: &Results) -> Finding {
+    fn shown_by(mut self, run: &Path, results: &Results) -> FailingStates {
         self.reason = lane::violation(results)
             .map(|it| it.reason)
             .unwrap_or_default();
@@ -186,7 +194,7 @@ fn archives(plan: &Plan, run: &RunFolder, nodes: &[String]) -> Result<Vec<(PathB
 }
 
 /// The violations of runs that never got to the fault of their state.
-fn found_elsewhere(folder: &Path, all: &[Attempts]) -> Result<Vec<Finding>> {
+fn found_elsewhere(folder: &Path, all: &[Attempts]) -> Result<Vec<FailingStates>> {
     let mut kinds: BTreeMap<_, Vec<&String>> = BTreeMap::new();
     for (run, outcome) in all.iter().flat_map(|it| &it.runs) {
         if let Outcome::FailedElsewhere(it) = outcome {
@@ -198,10 +206,10 @@ fn found_elsewhere(folder: &Path, all: &[Attempts]) -> Result<Vec<Finding>> {
     }
     let findings = kinds.into_values().map(|runs| {
         let run = RunFolder::open(&folder.join(RUNS), runs[0])?;
-        let finding = Finding {
+        let finding = FailingStates {
             fault: "a run in which the aimed fault did not strike, or was not needed".into(),
             runs: runs.len(),
-            ..Finding::default()
+            ..FailingStates::default()
         };
         Ok(finding.shown_by(run.path(), &run.read_json("results.json")?))
     });
@@ -216,10 +224,10 @@ impl Summary {
         recorded: &RunFolder,
         results: &Results,
     ) -> Result<Summary> {
-        let finding = Finding {
+        let finding = FailingStates {
             fault: "the recorded run, with a kill and a clean stop".into(),
             runs: 1,
-            ..Finding::default()
+            ..FailingStates::default()
         };
         let summary = Summary {
             findings: vec![finding.shown_by(recorded.path(), results)],
@@ -270,7 +278,7 @@ impl Summary {
         }
         for cause in causes(points, all) {
             let at = cause.proven(points, all).unwrap_or(cause.points[0]);
-            let finding = Finding {
+            let finding = FailingStates {
                 model: Some(points[at].model),
                 fault: points[at].describe(work.timeline),
                 reason: all[at]
@@ -282,7 +290,7 @@ impl Summary {
                 runs: cause.points.iter().map(|it| all[*it].runs.len()).sum(),
                 strip: strip::around(work.timeline, &points[at]),
                 is_of_harness: all[at].trouble().is_some_and(|it| it.is_of_harness),
-                ..Finding::default()
+                ..FailingStates::default()
             };
             let Some((run, _)) = all[at].proof() else {
                 summary.unconfirmed.push(finding);
@@ -291,7 +299,7 @@ impl Summary {
             let run = RunFolder::open(&folder.join(RUNS), run)?;
             let archives = archives(work.plan, &run, &work.timeline.nodes)?;
             summary.findings.push(
-                Finding {
+                FailingStates {
                     archives,
                     ..finding
                 }
@@ -354,6 +362,9 @@ impl Summary {
             let finding = of_store.iter().find(|it| it.occurrences.iter().any(is_own));
             (own.id, own.title) = finding.map(|it| (it.id.clone(), it.title.clone())).unzip();
         }
+        let order: Vec<_> = self.findings.iter().map(|it| it.id.clone()).collect();
+        self.findings
+            .sort_by_key(|own| order.iter().position(|it| *it == own.id));
         Ok(())
     }
 
@@ -419,27 +430,17 @@ impl Summary {
 
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let lists = [
-            ("finding", &self.findings),
-            ("unconfirmed", &self.unconfirmed),
-        ];
-        for (title, finding, number) in lists.iter().flat_map(|(title, all)| {
-            all.iter()
-                .zip(1..)
-                .map(move |(it, number)| (title, it, number))
-        }) {
+        let mut previous = None;
+        for finding in self.findings.iter().chain(&self.unconfirmed) {
+            let heading = finding.heading();
+            if previous.replace(heading.clone()).as_ref() != Some(&heading) {
+                writeln!(f, "{heading}")?;
+            }
             let model = finding
                 .model
-                .map(|it| format!(" ({})", it.name()))
+                .map(|it| format!("{}: ", it.name()))
                 .unwrap_or_default();
-            writeln!(
-                f,
-                "{title} {number}{model}: {}\n  {}",
-                finding.fault, finding.reason
-            )?;
-            if let Some((id, title)) = finding.id.as_ref().zip(finding.title.as_ref()) {
-                writeln!(f, "  {id}: {title}")?;
-            }
+            writeln!(f, "  {model}{}\n  {}", finding.fault, finding.reason)?;
             if let Some(line) = finding
                 .explanation
                 .iter()
