@@ -234,3 +234,24 @@ fn changes_that_the_system_does_not_support_are_refused() {
     let message = folder.ordeal("playbook lint p.yaml").exits(64).text();
     assert_contains(&message, &["does not define how a node joins"]);
 }
+
+#[test]
+fn a_wiped_voter_is_readmitted_and_hurried_writes_ignore_their_rate() {
+    let Some(lab) = Lab::up("wiped", 3) else {
+        return;
+    };
+    let playbook = "
+name: wiped
+system: raft-node
+nodes: 3
+time: {before: 3s, during: 0s, after: 1s}
+workloads: [{kind: register, clients: 3, keys: 1, rate: 5/s, mix: {write: 1}}]
+faults:
+  - {damage: {on: n2, how: wipe}, from: recovery, until: {writes: 300}, hurry: true, for: 40s}
+  - {membership: readmit, from: recovery}
+";
+    lab.run(playbook).exits(0);
+    let results = lab.results();
+    assert_contains(&descriptions(&results, "membership")[0], &["n2 readmitted"]);
+    assert!(results["figures"]["ok"].as_u64() > Some(300), "{results}");
+}

@@ -175,3 +175,27 @@ scenes: [lag]
         &["the scene lag", "did not log `snapshot-installed`"],
     );
 }
+
+#[test]
+fn a_scene_finds_the_bug_that_needs_its_cluster_or_its_promise() {
+    if !built("ordeal-node-bugs").is_file() {
+        return skip("ordeal-node-bugs is not built");
+    }
+    let Some(lab) = Lab::up("promised", 5) else {
+        return;
+    };
+    for (scene, bug) in [
+        ("spare", "joint-skipped"),
+        ("partial-partition", "no-check-quorum"),
+        ("emptied-disk", "wiped-votes"),
+    ] {
+        let line = format!(
+            "hunt --system raft-node --scenario scene:{scene} --for 1h --fail-fast --labs 1"
+        );
+        lab.ordeal(&format!(
+            "{line} --set binary=ordeal-node-bugs --set bugs=[{bug}]"
+        ))
+        .exits(1);
+        lab.ordeal(&format!("{line} --passes 1")).exits(0);
+    }
+}
