@@ -3,9 +3,9 @@
 use ordeal_checker::Verdict::{self, Invalid, Unknown, Valid};
 use serde_json::{Value, json};
 
-fn verdict(csv: &str, mapping: &Value) -> Verdict {
+fn verdict(text: &str, mapping: &Value) -> Verdict {
     let mapping = serde_json::from_value(mapping.clone()).unwrap();
-    super::report(&[("log.csv".into(), csv.into())], &mapping).verdict
+    super::report(&[("log".into(), text.into())], &mapping).verdict
 }
 
 #[test]
@@ -39,4 +39,18 @@ fn a_reply_beside_a_value_is_not_taken_for_that_value() {
         .replace("EXISTS", "STORED")
         .replace("read,5", "read,6");
     assert_eq!(verdict(&twice, &mapping), Invalid);
+}
+
+#[test]
+fn the_only_key_of_an_object_can_name_the_operation() {
+    let lost = r#"{"start": 1, "end": 2, "cmd": {"Write": {"key": "k", "value": 5}}, "res": {"Ok": null}}
+{"start": 3, "end": 4, "cmd": {"Read": {"key": "k"}}, "res": {"Err": "Gone"}}
+"#;
+    let sound = lost.replace(r#""Err": "Gone""#, r#""Ok": 5"#);
+    let mapping =
+        json!({"fields": {"res.Ok": "output"}, "outcomes": {"res.Err": {"Gone": "absent"}}});
+    assert_eq!(
+        [lost, &sound].map(|it| verdict(it, &mapping)),
+        [Invalid, Valid]
+    );
 }

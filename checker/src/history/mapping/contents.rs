@@ -7,7 +7,7 @@ use super::endings::Answer;
 use super::layout::{Cells, Layout, Record};
 use super::names::{Kind, Role, Word};
 use super::statements::{Field, Meaning};
-use crate::history::question::Outcomes;
+use crate::history::question::{ADVICE, Outcomes};
 use crate::history::steps::{as_invoked, is_transaction};
 use crate::history::{Type, Unexpected, ValueId, Values};
 
@@ -43,7 +43,10 @@ pub(super) fn argument(
         return Ok(values.intern(&json!(pair.map(Cell::value))));
     }
     if !old.is_zero() || !(new.is_zero() || given.is_null()) {
-        let found = "one in another operation; rename that with --map, or use --field ignore=NAME";
+        let found = format!(
+            "{} in another operation; rename that with --map, use --field ignore=NAME, or {ADVICE}",
+            old.or(new).value()
+        );
         return Err(Unexpected::new(
             "an old and a new value only in a cas",
             found,

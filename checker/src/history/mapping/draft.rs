@@ -10,8 +10,8 @@ use super::cell::Cell;
 use super::names::{ROLES, Role};
 use super::odd_answers::{odd_answers, without_numbers};
 use super::signals;
-use super::statements::{Mapping, OPEN, PUT_IF_ABSENT};
-use crate::history::question::quoted;
+use super::statements::{Mapping, Meaning, OPEN, PUT_IF_ABSENT};
+use crate::history::question::{Outcomes, quoted};
 use crate::history::{History, clock, name};
 
 /// A field with more open values gets patterns.
@@ -54,7 +54,7 @@ const OUTCOMES: &str = "
 #   mismatch   its condition did not hold, as in a cas
 #   fail       it was certainly not carried out, so it shows nothing
 #   unknown    it may have taken effect, as after a timeout
-#   invoke     in the field for `type`: it begins
+#   invoke     in the field for `type`: it begins; its answer is `ok`, which other fields can overrule
 #   empty      in any field: a placeholder for no value, such as \"-\"
 outcomes:
 ";
@@ -87,8 +87,8 @@ pub(in crate::history) fn draft(
         let values = values(survey, field);
         let is_clock = clock::of_field(field).is_some()
             && read.is_some_and(|history| history.ignored_fields().all(|it| it != field));
-        let is_status = *role == Some(Role::Output.name()) && are_few_words(&values);
-        let usual = role.filter(|it| read.is_some() || !(is_status || is_contested(survey, it)));
+        let is_misnamed = role.is_some_and(|it| contradicts(it, &values));
+        let usual = role.filter(|it| read.is_some() || !(is_misnamed || is_contested(survey, it)));
         let meaning = mapping.field(field).map(|it| &*it.meaning).or(usual);
         let _ = match meaning {
             Some("duration") if read.is_none() && mapping.unit(field).is_none() => {
@@ -217,13 +217,17 @@ fn stated_operations(mapping: &Mapping) -> BTreeMap<String, String> {
     renames.chain(insertions).collect()
 }
 
-/// A `reply` with such values is more likely a status than what was read.
-fn are_few_words(values: &[(Value, Uses)]) -> bool {
-    (2..=SHOWN_MAX).contains(&values.len())
-        && values.iter().all(|it| {
+/// True if the values of a field do not fit the role that its name suggests. A `reply` with a few words is a status, and an `Ok`
+/// with many values is what was read.
+fn contradicts(role: &str, values: &[(Value, Uses)]) -> bool {
+    let are_words = || {
+        values.iter().all(|it| {
             it.0.as_str()
                 .is_some_and(|text| without_numbers(text) == text)
         })
+    };
+    (role == Role::Output.name() && (2..=SHOWN_MAX).contains(&values.len()) && are_words())
+        || (role == Role::Ok.name() && values.len() > SHOWN_MAX)
 }
 
 fn is_word(value: &Value) -> bool {
@@ -314,7 +318,15 @@ fn section(
     let stated = mapping.outcomes_of(field);
     let mut lines: Vec<String> = stated
         .iter()
-        .map(|it| format!("{}: {}", scalar(&it.0), it.1.name()))
+        .map(|it| {
+            let is_unfit = it.1 == Meaning::Outcome(Outcomes::MISMATCH) && open.contains_key(&it.0);
+            let remark = if is_unfit {
+                "  # still open: a read has no condition; is it absent, or fail?"
+            } else {
+                ""
+            };
+            format!("{}: {}{remark}", scalar(&it.0), it.1.name())
+        })
         .collect();
     let are_many = open.len() > VALUES_MAX;
     // Codes recur, and IDs do not.

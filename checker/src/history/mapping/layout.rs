@@ -215,6 +215,13 @@ impl Layout {
         }
         let mut cells = Vec::with_capacity(object.len());
         for (name, value) in object {
+            if let Some((variant, fields)) = self.variant(name, value) {
+                cells.push((self.number(name)?, Cell::Text(variant)));
+                for (inner, value) in fields {
+                    cells.push((self.number(&format!("{name}.{inner}"))?, Cell::of(value)));
+                }
+                continue;
+            }
             let Some(fields) = value.as_object().filter(|it| self.has_parts(name, it)) else {
                 cells.push((self.number(name)?, Cell::of(value)));
                 continue;
@@ -226,6 +233,23 @@ impl Layout {
         Ok(cells)
     }
 
+    /// The name and the fields of an operation that is written as `"op": {"Put": {"key": …}}`.
+    #[inline]
+    fn variant<'a>(
+        &self,
+        name: &str,
+        value: &'a Value,
+    ) -> Option<(&'a str, &'a Map<String, Value>)> {
+        let (variant, fields) = value
+            .as_object()
+            .filter(|it| it.len() == 1)?
+            .iter()
+            .next()?;
+        let fields = fields.as_object()?;
+        (self.mapping.role(name).or_else(|| Role::usual(name)) == Some(Role::F))
+            .then_some((variant, fields))
+    }
+
     /// True if the object in a field has parts of the operation, and false if it is a value.
     fn has_parts(&self, name: &str, object: &Map<String, Value>) -> bool {
         let is_within = |field: &str| {
@@ -234,7 +258,7 @@ impl Layout {
                 .is_some_and(|it| it.starts_with('.'))
         };
         let inner_role = |inner: &String| Role::usual(&format!("{name}.{inner}"));
-        let is_main = |inner: &String| is_one_of(inner, "key value ok error found");
+        let is_main = |inner: &String| is_one_of(inner, "key value ok err error found");
         let stated = self.mapping.field(name);
         let usual = Role::usual(name);
         if stated.is_none() && self.mapping.fields.iter().any(|it| is_within(&it.name)) {
@@ -308,7 +332,7 @@ impl Layout {
             if !self.has_rows && !has_type {
                 return Err(self.lacks(
                     "the start and the end of each operation, or the type of each event",
-                    "start=NAME,end=NAME",
+                    "start=NAME,end=NAME (or duration_ms=NAME)",
                 ));
             }
         }

@@ -149,7 +149,8 @@ impl Role {
         match (self, inner) {
             (Input | Output | Value, Value | Input | Output) => Some(self),
             (Input | Value, Type) => Some(F),
-            (Input | Value, F | Key | Old | New)
+            (F, Key | Value | Old | New)
+            | (Input | Value, F | Key | Old | New)
             | (Output | Value, Status | Error | Ok | Applied | Found | Unknown) => Some(inner),
             _ => None,
         }

@@ -60,6 +60,7 @@ struct Usage<'a> {
     has_output: Vec<bool>,
     /// True if some record has no error at all, not even an empty one.
     has_null_error: bool,
+    has_absent_writes: std::cell::Cell<bool>,
 }
 
 /// Decides each ending.
@@ -80,9 +81,16 @@ pub(super) fn decide(
     origin.is_free_form = !all.iter().all(|it| it.iter().any(Signal::is_jepsens_type));
     origin.answer_fields = Some([true, false].map(|of_reads| usage.answer_field(of_reads)));
     let pairs = endings.distinct.iter().zip(all);
-    pairs
+    let decisions = pairs
         .map(|(ending, signals)| usage.decide(history, ending, signals))
-        .collect()
+        .collect();
+    if usage.has_absent_writes.get() {
+        history.note(
+            "a write that found no value counts as failed; whether its key had one is not checked"
+                .into(),
+        );
+    }
+    decisions
 }
 
 /// Writes the decisions into the history. Returns the rows with open questions, and the numbers of these.
@@ -143,6 +151,7 @@ impl<'a> Usage<'a> {
             has_answer: vec![false; kinds.len()],
             has_output: vec![false; kinds.len()],
             has_null_error: false,
+            has_absent_writes: false.into(),
         };
         for (Ending { shape, .. }, signals) in endings {
             let f = usize::from(shape.f);
@@ -478,6 +487,9 @@ impl<'a> Usage<'a> {
             _ if is_answer || outcome == Outcomes::OK => Type::Ok,
             _ => Type::Fail,
         };
+        if outcome == Outcomes::ABSENT && kind == Kind::Other {
+            self.has_absent_writes.set(true);
+        }
         // A transaction may have results even if it did not succeed.
         let has_results = shape.has_output && shape.answer == Answer::Data;
         let content = match kind {
