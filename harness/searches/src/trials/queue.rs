@@ -30,12 +30,14 @@ impl Source {
         !matches!(self, Source::Repeat | Source::Shrink | Source::Campaign)
     }
 
-    /// The weight with which it shares the labs. Sources without one go first.
+    /// The weight with which it shares the labs. Sources without one go first. The searches' weights follow the number of
+    /// bugs that each finds first, which `.ci/series` counts.
     fn share(self) -> Option<u32> {
         match self {
             Source::Shrink | Source::Basics => Some(8),
             Source::Scenes => Some(6),
-            Source::Sweep | Source::Episodes => Some(3),
+            Source::Episodes => Some(4),
+            Source::Sweep => Some(2),
             Source::Alone | Source::Repeat | Source::Campaign => None,
         }
     }
@@ -171,6 +173,6 @@ mod tests {
             queue.pass(Duration::from_secs(25), Load::Right);
             queue.release(0, true);
         }
-        assert_eq!(turns, [20, 10]);
+        assert_eq!(turns, [18, 12]);
     }
 }
