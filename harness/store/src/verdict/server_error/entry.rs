@@ -44,6 +44,19 @@ pub(super) fn parse(log: &str) -> Vec<Entry<'_>> {
         }
         rest = later;
     }
+    // A program that prints an exception and exits: the routine line before it only seems to have logged it.
+    if let Some(last) = entries
+        .last_mut()
+        .filter(|it| it.head.rank == Rank::Routine)
+        && let Some(head) = last
+            .lines
+            .get(1)
+            .map(|it| Line::read(it))
+            .filter(|it| it.rank == Rank::Error)
+    {
+        let lines = last.lines.split_off(1);
+        entries.push(Entry { head, lines });
+    }
     entries
 }
 
