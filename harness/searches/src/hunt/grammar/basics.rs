@@ -1,5 +1,5 @@
 //! The first runs of a hunt: one without faults, then each fault alone, on the leader and on a follower, then
-//! one in which the cluster grows, and some for each promised kind of damage.
+//! one in which the cluster grows, one with a single node, and some for each promised kind of damage.
 
 use anyhow::Result;
 use ordeal_runner::Plan;
@@ -29,7 +29,42 @@ impl Grammar {
 
     /// The number of these runs.
     pub(in super::super) fn basics(&self) -> usize {
-        self.single_faults() + usize::from(self.growth().is_some()) + self.damages().count()
+        self.single_faults()
+            + usize::from(self.growth().is_some())
+            + usize::from(self.crashes_alone().next().is_some())
+            + self.damages().count()
+    }
+
+    fn crashes_alone(&self) -> impl Iterator<Item = &Word> {
+        self.sizes
+            .get(&1)
+            .into_iter()
+            .flatten()
+            .filter(|it| it.role == Role::Crash)
+    }
+
+    /// A single node is its own quorum, for which systems take shortcuts. A slow disk widens their races.
+    fn alone(&self, random: &mut impl Rng) -> Result<Plan> {
+        let can_stall = self.sizes[&1].iter().any(|it| it.kind() == "disk");
+        let mut entries = Vec::new();
+        for word in self.crashes_alone().flat_map(|it| [it; 2]) {
+            let stall = json!({"disk": {"on": "all", "stall-fsync": "50ms"}, "from": "recovery", "until": {"writes": 150}, "for": "10s"});
+            let mut crash = word.on(&json!("all"), 1, random);
+            crash["from"] = if can_stall { "previous" } else { "recovery" }.into();
+            (crash["at"], crash["for"]) = ("500ms".into(), "50ms".into());
+            entries.extend(can_stall.then_some(stall).into_iter().chain([crash]));
+        }
+        let mut draft = self.variants[0].with("name", "hunt-basics");
+        // Too few clients would have no writes in flight.
+        for load in draft.keys["workloads"]
+            .as_array_mut()
+            .into_iter()
+            .flatten()
+            .filter(|it| it["kind"] == "register")
+        {
+            (load["clients"], load["readers"], load["keys"]) = (10.into(), 5.into(), 1.into());
+        }
+        Ok(draft.with("nodes", 1).with("faults", entries).plan()?)
     }
 
     fn damages(&self) -> impl Iterator<Item = &Word> {
@@ -87,6 +122,8 @@ impl Grammar {
             return Ok(plan);
         } else if let Some(word) = self.damages().nth(self.basics() - 1 - number) {
             return self.damaged(word, number, random);
+        } else if number >= self.single_faults() {
+            return self.alone(random);
         }
         let mut draft = self.variants[number % self.variants.len()].with("name", "hunt-basics");
         let (all, nodes, mut entries) = (self.basic_words(), self.usual_size(), Vec::new());
