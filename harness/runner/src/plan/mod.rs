@@ -71,6 +71,8 @@ pub struct Plan {
     pub records_calls: Option<CallsFor>,
     /// Leaves out faults with `from: recovery` once the time of a search is over.
     pub deadline: Option<Deadline>,
+    /// The run is interrupted at this time.
+    pub cut_off: Option<std::time::Instant>,
     /// Leave the processors to other labs: ask less often for what only the report shows, and do not wait for a slow
     /// shutdown after the run.
     pub is_frugal: bool,
@@ -149,6 +151,7 @@ impl Plan {
             mark: None,
             records_calls: None,
             deadline: None,
+            cut_off: None,
             is_frugal: false,
             repeats: None,
             recipe: None,

@@ -26,8 +26,8 @@ const SHRINK_MIN: Duration = Duration::from_secs(5);
 /// No shrinking, and no wait for a dead cluster, takes more than one in this many parts of the time.
 const PARTS: u32 = 5;
 
-/// Even a short hunt waits this long for a cluster that shows signs of work.
-const RECOVERY_MIN: Duration = Duration::from_secs(120);
+/// Even a short hunt waits this long for a cluster that shows signs of work, and for the runs of a shrinking.
+const PART_MIN: Duration = Duration::from_secs(120);
 
 impl Hunter {
     /// Checks its plans, and installs what they need on this machine.
@@ -117,7 +117,7 @@ impl<'a> Hunt<'a> {
                 draw.plan.deadline = Some(Deadline {
                     time: self.pool.end(),
                     optional,
-                    recovery_max: self.part.max(RECOVERY_MIN),
+                    recovery_max: self.part.max(PART_MIN),
                 });
             }
             Ok(drawn)
@@ -226,7 +226,8 @@ impl<'a> Hunt<'a> {
                 .all(|it| it.property() != RECOVERY)
                 && pool.is_open_to(Source::Alone);
             let open = hunter.view.open(&hunter.summary.findings);
-            let time = self.part.min(pool.left() / open.len().max(1) as u32);
+            // The rest of the part is for confirming the smallest plan.
+            let time = (self.part * 2 / 3).min(pool.left() / open.len().max(1) as u32);
             let first = open
                 .first()
                 .map(|it| (it.runs[0].clone(), it.failure.clone()));
@@ -252,6 +253,7 @@ impl<'a> Hunt<'a> {
             runs: 30,
             confirm: self.hunter().options.confirm,
             deadline: Some(Instant::now() + time.max(SHRINK_MIN)),
+            cut_off: Some(Instant::now() + self.part.max(PART_MIN)),
         };
         let folder = RunFolder::open(&self.pool.place.store, name)?;
         let mut shrunk = shrink(self.pool, &folder, failure.clone(), limits)?;

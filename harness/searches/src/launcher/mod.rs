@@ -345,7 +345,7 @@ impl Launcher {
         let (record, results) = self.block_on(async {
             tokio::select! {
                 ran = ordeal_runner::run(run) => ran,
-                never = self.end_early(ending) => match never {},
+                never = self.end_early(ending, plan.cut_off) => match never {},
             }
         })?;
         if results.verdict == ordeal_checker::Verdict::Invalid
@@ -418,10 +418,16 @@ impl Launcher {
     }
 
     /// Ends a run when the user interrupts it, or when another command takes the cluster over.
-    async fn end_early(&self, ending: Ending) -> Infallible {
+    async fn end_early(&self, ending: Ending, cut_off: Option<Instant>) -> Infallible {
+        let cut = async {
+            if let Some(time) = cut_off {
+                tokio::time::sleep_until(time.into()).await;
+                ending.add(Cause::Signal("the search ended"));
+            }
+        };
         let interrupt = async { ending.add(Cause::Signal(self.interruption().await)) };
         let lose = async { ending.add(Cause::TakenOver(self.lock.lost().await.to_string())) };
-        tokio::join!(interrupt, lose);
+        tokio::join!(interrupt, lose, cut);
         std::future::pending().await
     }
 

@@ -31,6 +31,8 @@ pub struct SearchLimits {
     pub confirm: u32,
     /// No smaller plan is tried after this time.
     pub deadline: Option<Instant>,
+    /// All runs end at this time, also those that confirm the smallest plan.
+    pub cut_off: Option<Instant>,
 }
 
 /// The smallest run that failed, and how often its plan failed when it was repeated.
@@ -212,6 +214,7 @@ impl Search<'_> {
         let failure = &self.smallest.failure;
         Plan {
             purpose: Some(self.purpose.clone()),
+            cut_off: self.limits.cut_off,
             awaits: Some(failure.clone()),
             stop_on_violation: !failure.is_outage() && plan.loaded.playbook.workloads.len() == 1,
             ..plan.clone()
@@ -269,6 +272,9 @@ impl Search<'_> {
     /// The repetitions of the smallest plan that failed, and all that were whole.
     fn confirm(&self) -> Result<(u32, u32)> {
         let (times, Failing { plan, failure, .. }) = (self.limits.confirm, &self.smallest);
+        if self.limits.cut_off.is_some_and(|it| it < Instant::now()) {
+            return Ok((0, 0));
+        }
         if times > 0 {
             self.pool.progress.log(&format!(
                 "repeating the smallest plan {}",

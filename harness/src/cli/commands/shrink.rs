@@ -49,6 +49,7 @@ impl Shrink {
             runs: self.runs,
             confirm: self.confirm,
             deadline: None,
+            cut_off: None,
         };
         let place = context.place_to_repeat(&recorded)?;
         progress.log(&estimate(
