@@ -80,10 +80,13 @@ pub fn shrink(
             failure,
         },
     };
-    search.reduce()?;
+    search.shorten()?;
+    let shortened = search.smallest.clone();
+    search.remove_faults()?;
+    search.narrow(search.smallest.lighter())?;
     let unhalved = search.smallest.clone();
     search.halve()?;
-    let (failed, repeated) = search.make_reliable(unhalved)?;
+    let (failed, repeated) = search.make_reliable([unhalved, shortened])?;
     let Failing {
         folder,
         plan,
@@ -138,13 +141,12 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    fn reduce(&mut self) -> Result<()> {
+    fn shorten(&mut self) -> Result<()> {
         let ends = self.smallest.ends();
         if !ends.is_empty() && self.narrow(ends)?.is_none() {
             self.narrow(self.smallest.likelier(&[1, 3]))?;
         }
-        self.remove_faults()?;
-        self.narrow(self.smallest.lighter()).map(drop)
+        Ok(())
     }
 
     /// Without faults, the load is all that is left to understand.
@@ -156,20 +158,20 @@ impl Search<'_> {
     }
 
     /// [Confirms](Self::confirm) the smallest plan. If it fails too seldom, tries it with more repetitions, and then
-    /// with the load that it had before.
-    fn make_reliable(&mut self, unhalved: Failing) -> Result<(u32, u32)> {
+    /// the `larger` plans that it came from: a fault that it does not need can still make the failure likely.
+    fn make_reliable(&mut self, larger: [Failing; 2]) -> Result<(u32, u32)> {
         let is_rare = |(failed, repeated)| 5 * failed < 4 * repeated;
-        let is_halved = unhalved.folder.name() != self.smallest.folder.name();
-        let (mut best, mut rate) = (self.smallest.clone(), self.confirm()?);
-        for other in [None]
+        let mut seen = std::collections::BTreeSet::from([self.smallest.folder.name()]);
+        let larger = larger
             .into_iter()
-            .chain(is_halved.then_some(Some(unhalved)))
-        {
+            .filter(|it| seen.insert(it.folder.name()));
+        let (mut best, mut rate) = (self.smallest.clone(), self.confirm()?);
+        for other in [None].into_iter().chain(larger.map(Some)) {
             if !is_rare(rate) {
                 break;
             }
             match other {
-                Some(unhalved) => self.smallest = unhalved,
+                Some(earlier) => self.smallest = earlier,
                 None if self.narrow(best.likelier(&[usize::MAX]))?.is_some() => {}
                 None => continue,
             }
