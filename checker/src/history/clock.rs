@@ -16,7 +16,7 @@ use super::op::{Process, Type};
 use super::order;
 
 pub(super) const BILLION: i128 = 1_000_000_000;
-const DAY_NS: i128 = 86_400 * BILLION;
+pub(super) const DAY_NS: i128 = 86_400 * BILLION;
 
 /// The names of a clock's field, without a unit. The first has priority.
 const FIELDS: [&str; 3] = ["time", "timestamp", "ts"];

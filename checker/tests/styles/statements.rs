@@ -54,3 +54,30 @@ fn the_only_key_of_an_object_can_name_the_operation() {
         [Invalid, Valid]
     );
 }
+
+#[test]
+fn a_count_can_mean_something_else_in_each_operation() {
+    let log =
+        "client,op,value,old,start,end,rows\n1,write,5,,1,2,0\n1,cas,7,6,3,4,0\n1,cas,8,5,5,6,1\n";
+    assert_eq!(verdict(log, &json!({"fields": {"rows": "found"}})), Unknown);
+    let mut mapping = json!({"outcomes": {"rows": {"1": "ok", "0": "absent"}}});
+    assert_eq!(verdict(log, &mapping), Unknown);
+    for (meaning, expected) in [("ok", Valid), ("fail", Invalid)] {
+        mapping["outcomes"]["rows of write"] = json!({"0": meaning});
+        assert_eq!(verdict(log, &mapping), expected);
+    }
+}
+
+#[test]
+fn the_items_of_a_list_are_fields_and_an_output_can_name_the_error() {
+    let log = r#"{"start": "10:00:01", "elapsed": "00:00:00.25", "op": "write", "args": ["k", 5], "reply": ["ok"]}
+{"start": "10:00:04", "elapsed": "00:00:00.25", "op": "read", "args": ["k"], "reply": ["ok", 5]}
+{"start": "10:00:07", "elapsed": "00:00:00.25", "op": "read", "args": ["k"], "reply": ["error", "gone"]}
+"#;
+    let mut mapping = json!({"fields": {"args.0": "key", "args.1": "input", "reply.0": "status", "reply.1": "output"}});
+    assert_eq!(verdict(log, &mapping), Unknown);
+    for (meaning, expected) in [("fail", Valid), ("absent", Invalid)] {
+        mapping["outcomes"] = json!({"reply.1": {"gone": meaning}});
+        assert_eq!(verdict(log, &mapping), expected);
+    }
+}

@@ -133,7 +133,7 @@ pub(super) fn kind_of_answer(answer: Option<&Cell>, layout: &Layout) -> Answer {
 #[inline]
 pub(super) fn answer_as_signal<'a>(
     answer: &Cell,
-    cells: &'a Cells<'a>,
+    (record, cells): (&Record, &'a Cells<'a>),
     kind: Kind,
     layout: &Layout,
 ) -> Option<&'a (usize, Cell<'a>)> {
@@ -148,6 +148,15 @@ pub(super) fn answer_as_signal<'a>(
         (Some(Word::Is(Type::Fail | Type::Info) | Word::Error), _)
             | (Some(Word::Is(Type::Ok)), Kind::Read)
     );
+    // Beside a bare `error`, a text in the output may say which.
+    let is_message = || matches!(answer, Cell::Text(it) if it.contains(' ') || !(it.is_empty() || it.contains(char::is_numeric)));
+    let has_failed = || {
+        record
+            .signals
+            .iter()
+            .any(|it| Word::of(&it.1) == Some(Word::Error))
+    };
+    let is_word = is_word || (layout.has(Role::Output) && is_message() && has_failed());
     if answer.is_null() || (!is_word && layout.mapping.outcomes.is_empty()) {
         return None;
     }

@@ -10,8 +10,8 @@ use super::cell::Cell;
 use super::names::{ROLES, Role};
 use super::odd_answers::{odd_answers, without_numbers};
 use super::signals;
-use super::statements::{Mapping, Meaning, OPEN, PUT_IF_ABSENT};
-use crate::history::question::{Outcomes, quoted};
+use super::statements::{Mapping, OPEN, PUT_IF_ABSENT, is_about};
+use crate::history::question::quoted;
 use crate::history::{History, clock, name};
 
 /// A field with more open values gets patterns.
@@ -38,6 +38,7 @@ const FIELDS: &str = "\
 #   outcome            tells how an operation ended; list its values under `outcomes`
 #   status, ok, error  the same, with usual meanings for HTTP statuses, booleans and errors
 #   node, ignore       the node that answered; nothing that matters
+# To name the parts of an object or a list, write `reply.value` or `args.0` in place of the field.
 fields:
 ";
 
@@ -56,6 +57,7 @@ const OUTCOMES: &str = "
 #   unknown    it may have taken effect, as after a timeout
 #   invoke     in the field for `type`: it begins; its answer is `ok`, which other fields can overrule
 #   empty      in any field: a placeholder for no value, such as \"-\"
+# `rows of update: {0: fail}` holds for the field `rows` in one operation.
 outcomes:
 ";
 
@@ -154,7 +156,14 @@ pub(in crate::history) fn draft(
             || (read.is_none()
                 && matches!(
                     role,
-                    Some(Role::Value | Role::Output | Role::Old | Role::End | Role::Duration)
+                    Some(
+                        Role::Value
+                            | Role::Output
+                            | Role::Old
+                            | Role::New
+                            | Role::End
+                            | Role::Duration
+                    )
                 ));
         if may_matter && !is_clock {
             let possible = possible_outcomes(&values, role.is_none());
@@ -163,6 +172,7 @@ pub(in crate::history) fn draft(
             outcomes.push_str(&section(mapping, (field, ""), open, &defaults));
         }
     }
+    outcomes.push_str(&scoped_sections(mapping, survey, asked));
     for (old, new) in names {
         let _ = writeln!(operations, "  {}: {new}", scalar(&old));
     }
@@ -205,6 +215,24 @@ fn is_contested(survey: &History, role: &str) -> bool {
             > 1
 }
 
+/// The parts of `outcomes` that are about a field in one operation.
+fn scoped_sections(
+    mapping: &Mapping,
+    survey: &History,
+    asked: HashMap<String, BTreeMap<String, Uses>>,
+) -> String {
+    let stated = mapping
+        .outcomes
+        .iter()
+        .map(|it| (it.0.clone(), BTreeMap::new()));
+    let mut all: BTreeMap<_, _> = stated.chain(asked).collect();
+    let fields = || survey.origin().fields.iter().map(|it| &it.0);
+    all.retain(|name, _| fields().all(|it| it != name) && fields().any(|it| is_about(name, it)));
+    all.into_iter()
+        .map(|(name, open)| section(mapping, (&name, ""), open, &[]))
+        .collect()
+}
+
 fn stated_operations(mapping: &Mapping) -> BTreeMap<String, String> {
     let renames = mapping
         .renames
@@ -226,7 +254,11 @@ fn contradicts(role: &str, values: &[(Value, Uses)]) -> bool {
                 .is_some_and(|text| without_numbers(text) == text)
         })
     };
-    (role == Role::Output.name() && (2..=SHOWN_MAX).contains(&values.len()) && are_words())
+    ([Role::Output, Role::Start, Role::End]
+        .iter()
+        .any(|it| it.name() == role)
+        && (2..=SHOWN_MAX).contains(&values.len())
+        && are_words())
         || (role == Role::Ok.name() && values.len() > SHOWN_MAX)
 }
 
@@ -318,15 +350,7 @@ fn section(
     let stated = mapping.outcomes_of(field);
     let mut lines: Vec<String> = stated
         .iter()
-        .map(|it| {
-            let is_unfit = it.1 == Meaning::Outcome(Outcomes::MISMATCH) && open.contains_key(&it.0);
-            let remark = if is_unfit {
-                "  # still open: a read has no condition; is it absent, or fail?"
-            } else {
-                ""
-            };
-            format!("{}: {}{remark}", scalar(&it.0), it.1.name())
-        })
+        .map(|it| format!("{}: {}", scalar(&it.0), it.1.name()))
         .collect();
     let are_many = open.len() > VALUES_MAX;
     // Codes recur, and IDs do not.

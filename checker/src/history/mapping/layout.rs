@@ -6,7 +6,7 @@ use smallvec::SmallVec;
 
 use super::cell::Cell;
 use super::names::{ROLES, Role, Word, is_one_of};
-use super::statements::{Field, Mapping, Meaning, Mode};
+use super::statements::{Field, Mapping, Meaning, Mode, is_about};
 use crate::history::question::ADVICE;
 use crate::history::{Type, Unexpected};
 
@@ -222,6 +222,12 @@ impl Layout {
                 }
                 continue;
             }
+            if let Some(items) = value.as_array().filter(|_| self.mapping.has_part_of(name)) {
+                for (at, item) in items.iter().enumerate() {
+                    cells.push((self.number(&format!("{name}.{at}"))?, Cell::of(item)));
+                }
+                continue;
+            }
             let Some(fields) = value.as_object().filter(|it| self.has_parts(name, it)) else {
                 cells.push((self.number(name)?, Cell::of(value)));
                 continue;
@@ -252,16 +258,11 @@ impl Layout {
 
     /// True if the object in a field has parts of the operation, and false if it is a value.
     fn has_parts(&self, name: &str, object: &Map<String, Value>) -> bool {
-        let is_within = |field: &str| {
-            field
-                .strip_prefix(name)
-                .is_some_and(|it| it.starts_with('.'))
-        };
         let inner_role = |inner: &String| Role::usual(&format!("{name}.{inner}"));
         let is_main = |inner: &String| is_one_of(inner, "key value ok err error found");
         let stated = self.mapping.field(name);
         let usual = Role::usual(name);
-        if stated.is_none() && self.mapping.fields.iter().any(|it| is_within(&it.name)) {
+        if stated.is_none_or(|it| it.is_from_file) && self.mapping.has_part_of(name) {
             return true;
         }
         match usual {
@@ -281,10 +282,13 @@ impl Layout {
     }
 
     fn role_of(&self, name: &str, first: &Cell) -> Option<Role> {
-        let has_outcomes = self
+        let sections = self
             .mapping
-            .outcomes_of(name)
+            .outcomes
             .iter()
+            .filter(|it| is_about(&it.0, name));
+        let has_outcomes = sections
+            .flat_map(|it| &it.1)
             .any(|it| it.1 != Meaning::Empty);
         let has_f = || {
             !self.mapping.has_by_flag(Role::F)
@@ -449,7 +453,7 @@ impl Layout {
             .map(|it| &it.name)
             .chain(self.mapping.outcomes.iter().map(|it| &it.0));
         let missing: std::collections::BTreeSet<String> = stated
-            .filter(|it| !self.numbers.contains_key(*it))
+            .filter(|it| !self.names.iter().any(|field| is_about(it, field)))
             .map(|it| format!("{it:?}"))
             .collect();
         let missing = match Vec::from_iter(missing).join(", ") {

@@ -348,7 +348,9 @@ impl Mapper {
             has_output: !record[Role::Output].is_null(),
             has_end,
         };
-        match answer.and_then(|it| contents::answer_as_signal(it, cells, kind, &self.layout)) {
+        match answer
+            .and_then(|it| contents::answer_as_signal(it, (record, cells), kind, &self.layout))
+        {
             Some(signal) => {
                 if kind == Kind::Read {
                     contents::require_one_answer(record, signal, &self.layout)?;

@@ -9,7 +9,7 @@ use super::endings::{Answer, Ending, Endings, Shape};
 use super::layout::Layout;
 use super::names::{Kind, Role, is_one_of};
 use super::signals::{Signal, Source};
-use super::statements::Meaning;
+use super::statements::{Meaning, scoped};
 use crate::history::question::{Outcomes, Question};
 use crate::history::{History, Type, Unexpected, ValueId};
 
@@ -73,7 +73,7 @@ pub(super) fn decide(
     let all: Vec<Signals> = endings
         .distinct
         .iter()
-        .map(|it| signals(it, layout))
+        .map(|it| signals(it, &history.functions()[usize::from(it.shape.f)], layout))
         .collect();
     let usage = Usage::of(layout, kinds, endings.distinct.iter().zip(&all));
     usage.require_answers()?;
@@ -127,10 +127,10 @@ pub(super) fn apply(
 }
 
 /// The least precise signal comes first.
-fn signals<'a>(ending: &'a Ending, layout: &Layout) -> Signals<'a> {
+fn signals<'a>(ending: &'a Ending, operation: &str, layout: &Layout) -> Signals<'a> {
     let values = ending.signals.iter();
     let mut signals: Signals = values
-        .filter_map(|(field, value)| Signal::new(layout, *field, value))
+        .filter_map(|(field, value)| Signal::new(layout, operation, *field, value))
         .collect();
     signals.sort_by_key(Signal::precision);
     signals
@@ -270,7 +270,19 @@ impl<'a> Usage<'a> {
                 .find(|it| it.role == role && self.is_condition(it))
         };
         let found = find(Role::Found).filter(|_| matches!(kind, Kind::Read | Kind::Delete));
-        let mut flag = *found.or(find(Role::Applied)).or(find(Role::Ok))?;
+        let Some(&(mut flag)) = found.or(find(Role::Applied)).or(find(Role::Ok)) else {
+            // A `cas` that has found nothing succeeds only if it expects nothing.
+            let is_used = |it: &&Signal| {
+                kind == Kind::Cas && !it.is_ok() && self.affirmed.contains(&(shape.f, it.field))
+            };
+            let flag = *find(Role::Found).filter(is_used)?;
+            let outcomes = if flag.is_stated() {
+                flag.outcomes
+            } else {
+                Outcomes::OK | Outcomes::MISMATCH
+            };
+            return Some(Signal { outcomes, ..flag });
+        };
         if flag.is_ok() {
             let is_answer =
                 (flag.role != Role::Ok || kind.is_conditional()) && !Cell::of(flag.value).is_zero();
@@ -370,6 +382,36 @@ impl<'a> Usage<'a> {
         })
     }
 
+    /// A value such as a count of rows means something else in each operation. If its stated meaning does not fit this one, returns
+    /// the name under which the mapping can say more, and the possible outcomes.
+    fn misfit(
+        &self,
+        history: &History,
+        shape: Shape,
+        signal: &Signal,
+    ) -> Option<(String, Outcomes)> {
+        let outcomes = match (signal.outcomes, self.kind(shape)) {
+            _ if !signal.is_stated() => return None,
+            (Outcomes::MISMATCH, Kind::Read | Kind::Delete) => Outcomes::ABSENT | Outcomes::FAIL,
+            // An upsert finds no value, and writes one.
+            (Outcomes::ABSENT | Outcomes::MISMATCH, Kind::Other)
+                if signal.role == Role::Outcome =>
+            {
+                Outcomes::OK | Outcomes::FAIL
+            }
+            _ => return None,
+        };
+        let (field, operation) = (
+            &self.layout.names[signal.field],
+            &history.functions()[usize::from(shape.f)],
+        );
+        let own = self
+            .layout
+            .mapping
+            .scoped_entry(field, operation, &Cell::of(signal.value));
+        own.is_none().then(|| (scoped(field, operation), outcomes))
+    }
+
     fn decide(
         &self,
         history: &mut History,
@@ -402,13 +444,8 @@ impl<'a> Usage<'a> {
         if let Some(flag) = refusal.filter(|_| outcomes.intersects(Outcomes::OK)) {
             outcomes = outcomes.without(Outcomes::OK) | flag.outcomes;
         }
-        // A read has no condition. The same value can mean "no row" there, as a count of rows does.
-        if outcomes == Outcomes::MISMATCH
-            && matches!(self.kind(shape), Kind::Read | Kind::Delete)
-            && decisive.is_some_and(|it| it.is_stated())
-        {
-            outcomes = Outcomes::ABSENT | Outcomes::FAIL;
-        }
+        let unfit = decisive.and_then(|it| self.misfit(history, shape, &it));
+        outcomes = unfit.as_ref().map_or(outcomes, |it| it.1);
         let is_affirmed = signals.iter().any(Signal::affirms);
         if !shape.has_end {
             let claims_success = signals
@@ -446,7 +483,7 @@ impl<'a> Usage<'a> {
         }
         if let Some(signal) = decisive.filter(|_| !outcomes.is_single()) {
             decision.question = Some(history.add_question(Question {
-                field: self.layout.names[signal.field].clone(),
+                field: unfit.map_or_else(|| self.layout.names[signal.field].clone(), |it| it.0),
                 value: Cell::of(signal.value).name().into_owned(),
                 outcomes,
             }));

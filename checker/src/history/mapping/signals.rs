@@ -33,14 +33,22 @@ pub(super) struct Signal<'a> {
 
 impl<'a> Signal<'a> {
     /// None for a value that says nothing, such as the type `return`.
-    pub(super) fn new(layout: &Layout, field: usize, value: &'a Value) -> Option<Self> {
+    pub(super) fn new(
+        layout: &Layout,
+        operation: &str,
+        field: usize,
+        value: &'a Value,
+    ) -> Option<Self> {
         let role = layout.roles[field]?;
         let cell = Cell::of(value);
         let mut usual = usual(role, &cell);
         if role == Role::Status && *value == false && layout.mapping.has_by_flag(role) {
             usual = Some((Outcomes::FAIL, Source::Usual));
         }
-        let stated = layout.entry(field, &cell);
+        let stated = layout
+            .mapping
+            .scoped_entry(&layout.names[field], operation, &cell)
+            .or_else(|| layout.entry(field, &cell));
         let (outcomes, source) = match (stated, usual) {
             // `*` stands for the values that have no meaning yet.
             (Some((text, _)), Some(usual)) if text == "*" && usual.0.is_single() => usual,

@@ -5,7 +5,7 @@ use hashbrown::HashMap;
 use super::cell::Cell;
 use super::layout::Layout;
 use super::names::Role;
-use crate::history::clock::{BILLION, Scale, Stamp};
+use crate::history::clock::{BILLION, DAY_NS, Scale, Stamp};
 use crate::history::{Doubt, History, Type, Unexpected};
 
 /// False for the ways in which tests leave an end out.
@@ -27,6 +27,7 @@ pub(super) fn duration(cell: &Cell) -> Result<Option<Stamp>, Unexpected> {
     }
     match Stamp::of(&cell.value()) {
         Some(stamp @ (Stamp::Number(0..) | Stamp::Nanoseconds(0..))) => Ok(Some(stamp)),
+        Some(Stamp::OfDay(count)) => Ok(Some(Stamp::Nanoseconds(count % DAY_NS))),
         _ => Err(Unexpected::new(
             "a duration such as 12, 0.5 or 12ms",
             cell.value(),

@@ -5,6 +5,7 @@ use std::marker::PhantomData;
 
 use serde::de::{self, Deserialize, Deserializer, MapAccess, Visitor};
 
+use super::cell::Cell;
 use super::names::{ROLES, Role};
 use crate::history::clock;
 use crate::history::question::Outcomes;
@@ -175,6 +176,33 @@ impl Mapping {
         meaning == Meaning::Empty || (meaning == Meaning::Outcome(Outcomes::UNKNOWN) && is_time())
     }
 
+    /// What a value of a field means in one operation, if the mapping says that separately.
+    pub(super) fn scoped_entry(
+        &self,
+        field: &str,
+        operation: &str,
+        value: &Cell,
+    ) -> Option<&(String, Meaning)> {
+        let is_own = |name: &str| {
+            name.strip_prefix(field)
+                .and_then(|it| it.strip_prefix(" of "))
+                == Some(operation)
+        };
+        self.entry(
+            &self.outcomes.iter().find(|it| is_own(&it.0))?.0,
+            &value.name(),
+        )
+    }
+
+    /// True if it names a part of a field, such as `args.0`.
+    pub(super) fn has_part_of(&self, field: &str) -> bool {
+        self.fields.iter().any(|it| {
+            it.name
+                .strip_prefix(field)
+                .is_some_and(|rest| rest.starts_with('.'))
+        })
+    }
+
     pub(super) fn outcomes_of(&self, field: &str) -> &[(String, Meaning)] {
         let entries = self.outcomes.iter().find(|it| it.0 == field);
         entries.map_or(&[], |it| &it.1)
@@ -194,6 +222,17 @@ impl Mapping {
             patterns.max_by_key(|it| it.0.len())
         })
     }
+}
+
+/// The name under `outcomes` for what a field means in one operation.
+pub(super) fn scoped(field: &str, operation: &str) -> String {
+    format!("{field} of {operation}")
+}
+
+/// True for the name of a field, and for its [`scoped`] names.
+pub(super) fn is_about(name: &str, field: &str) -> bool {
+    name.strip_prefix(field)
+        .is_some_and(|it| it.is_empty() || it.starts_with(" of "))
 }
 
 /// True if a pattern has a `*`, which stands for any text, and matches.
