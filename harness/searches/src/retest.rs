@@ -73,6 +73,7 @@ pub fn retest(
         .and_then(|it| Plan::of(it, unchanged.seed));
     let plan = Plan {
         purpose: Some(format!("retest {}", finding.id)),
+        origin: Some(recorded.name()),
         repeats: unchanged.repeats.clone(),
         awaits: unchanged.awaits.clone(),
         ..planned.map_err(UsageError::wrap)?

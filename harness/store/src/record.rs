@@ -53,6 +53,9 @@ pub struct RunRecord {
     /// Set if another command started the run, such as `explain RUN: none`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub purpose: Option<String>,
+    /// The run whose violation it shrinks or retests.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<String>,
     /// Set if the run is part of a campaign.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mark: Option<Mark>,

@@ -56,6 +56,12 @@ pub struct Occurrence {
     ops: u64,
     #[serde(skip)]
     pub has_recipe: bool,
+    /// The name of its run's folder.
+    #[serde(skip)]
+    folder: String,
+    /// See [`RunRecord::origin`].
+    #[serde(skip)]
+    origin: Option<String>,
     /// The other anomalies of its history. They are usually its symptoms, so each only counts once those before it are known.
     #[serde(skip)]
     later: Vec<Occurrence>,
@@ -177,6 +183,8 @@ impl Occurrence {
                     .to_owned(),
                 ops: results.figures.ops,
                 has_recipe: folder.file(RECIPE).is_file(),
+                folder: folder.name(),
+                origin: record.origin.clone(),
                 later: Vec::new(),
                 failure,
             }
@@ -292,6 +300,7 @@ pub fn group<'a>(all: impl IntoIterator<Item = &'a Occurrence>, known: &Known) -
             }
         }
     }
+    join_repetitions(&mut groups, known);
     let findings = groups.into_iter().filter_map(|(id, (needs, mut own))| {
         own.sort_by_key(|it| &it.started);
         let former_entry = || own.iter().find_map(|it| it.former_entry(known));
@@ -340,6 +349,28 @@ pub fn group<'a>(all: impl IntoIterator<Item = &'a Occurrence>, known: &Known) -
     });
     note_companions(&mut findings);
     findings
+}
+
+/// A run that shrinks or retests a finding belongs to it, even if the violation came after further faults this time. It only stays
+/// apart if it lacks a fault that the finding needs, or the list covers it.
+fn join_repetitions(groups: &mut BTreeMap<String, (&Kinds, Vec<&Occurrence>)>, known: &Known) {
+    let key = |run: &String, it: &Occurrence| (run.clone(), it.failure.signatures().swap_remove(0));
+    let mut all = Vec::new();
+    for (id, (needs, own)) in groups.iter_mut() {
+        all.extend(own.drain(..).map(|it| (it, (id.clone(), *needs))));
+    }
+    all.sort_by_key(|(it, _)| &it.started);
+    let mut homes: BTreeMap<_, (String, &Kinds)> = BTreeMap::new();
+    for (it, own) in all {
+        let origin = it.origin.as_ref().and_then(|run| homes.get(&key(run, it)));
+        let joins =
+            |home: &&(String, &Kinds)| home.1.is_subset(&it.kinds()) && it.entry(known).is_none();
+        let home = origin.filter(joins).cloned().unwrap_or(own);
+        groups
+            .entry(home.0.clone())
+            .and_modify(|group| group.1.push(it));
+        homes.insert(key(&it.folder, it), home);
+    }
 }
 
 fn note_companions(findings: &mut [Finding]) {

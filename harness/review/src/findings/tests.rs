@@ -28,6 +28,8 @@ fn seen(day: u8, error: Option<&str>, faults: &[&str]) -> Occurrence {
         system: "db".into(),
         ops: 0,
         has_recipe: false,
+        folder: format!("day-{day}"),
+        origin: None,
         later: Vec::new(),
     }
 }
@@ -264,4 +266,15 @@ fn the_next_anomaly_of_a_history_counts_once_the_first_is_known() {
         );
         findings[0].note_in(&mut known);
     }
+}
+
+#[test]
+fn a_retest_belongs_to_its_finding_whatever_else_came_before_the_violation() {
+    let mut all = [
+        seen(1, None, &["power-cut"]),
+        seen(2, None, &["power-cut", "kill"]),
+    ];
+    assert_eq!(group(&all, &Known::default()).len(), 2);
+    all[1].origin = Some("day-1".into());
+    assert_eq!(group(&all, &Known::default())[0].runs, ["day-1", "day-2"]);
 }

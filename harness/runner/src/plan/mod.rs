@@ -65,6 +65,8 @@ pub struct Plan {
     pub stop_on_violation: bool,
     /// See [`RunRecord::purpose`]. Such a run is not the `latest`.
     pub purpose: Option<String>,
+    /// See [`RunRecord::origin`].
+    pub origin: Option<String>,
     /// Set if the run is part of a campaign.
     pub mark: Option<Mark>,
     /// Record all changes to the data folders.
@@ -148,6 +150,7 @@ impl Plan {
             scenes: Vec::new(),
             stop_on_violation: false,
             purpose: None,
+            origin: None,
             mark: None,
             records_calls: None,
             deadline: None,
@@ -454,6 +457,7 @@ impl Plan {
             phases: Phases::default(),
             ended_early: None,
             purpose: self.purpose.clone(),
+            origin: self.origin.clone(),
             mark: self.mark.clone(),
         }
     }

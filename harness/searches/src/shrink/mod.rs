@@ -216,6 +216,7 @@ impl Search<'_> {
         let failure = &self.smallest.failure;
         Plan {
             purpose: Some(self.purpose.clone()),
+            origin: Some(self.smallest.folder.name()),
             cut_off: self.limits.cut_off,
             awaits: Some(failure.clone()),
             stop_on_violation: !failure.is_outage() && plan.loaded.playbook.workloads.len() == 1,
