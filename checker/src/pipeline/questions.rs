@@ -9,7 +9,7 @@ use hashbrown::{HashMap, HashSet};
 use serde_json::{Value, json};
 
 use super::conventions;
-use crate::history::mapping::{Kind, odd_answers};
+use crate::history::mapping::{Kind, odd_answers, odd_answers_besides};
 use crate::history::question::{ADVICE, Outcomes, Question};
 use crate::history::{History, Type, ValueId};
 use crate::model::Model;
@@ -107,12 +107,29 @@ fn confirm_valid(history: &History, model: &Model, report: Report, check: Check)
 
 fn confirm_invalid(history: &History, options: &Options, report: Report, check: Check) -> Report {
     let model = &options.model;
-    let mut odd = odd_answers(history);
+    let is_unclear = |f: &str| {
+        !report.not_understood.is_empty() && (!model.understands(f) || Kind::of(f) == Kind::Delete)
+    };
+    let mut odd = odd_answers_besides(history, &is_unclear);
+    // The initial value may stand for "no value", which a key has again after a delete.
+    let deleted = std::cell::LazyCell::new(|| {
+        let deletes: Vec<bool> = history
+            .functions()
+            .iter()
+            .map(|f| Kind::of(f) == Kind::Delete)
+            .collect();
+        (0..history.len())
+            .filter(|row| deletes[history.function_of(*row)])
+            .map(|row| history.key_column()[row])
+            .collect::<HashSet<_>>()
+    });
+    let is_explained = |row: usize| {
+        is_initial(history, options, row)
+            && (options.initial.is_null() || !deleted.contains(&history.key_column()[row]))
+    };
     odd.retain(|(row, _)| match model.operation(history.row(*row).f) {
         Some(it) if it.is_acknowledged => model.answers.is_none(),
-        Some(it) => {
-            it.answer.accepts_all() && !it.may_write() && !is_initial(history, options, *row)
-        }
+        Some(it) => it.answer.accepts_all() && !it.may_write() && !is_explained(*row),
         None => false,
     });
     let open = odd

@@ -81,3 +81,24 @@ fn the_items_of_a_list_are_fields_and_an_output_can_name_the_error() {
         assert_eq!(verdict(log, &mapping), expected);
     }
 }
+
+#[test]
+fn a_placeholder_is_no_value_although_it_is_an_argument_or_the_initial_one() {
+    let start = "op,key,value,start,end\nread,a,-1,1,2\nwrite,a,5,3,4\nread,a,5,5,6\n";
+    assert_eq!(
+        verdict(&format!("{start}purge,a,-1,7,8\n"), &json!({})),
+        Unknown
+    );
+    let options = ordeal_checker::Options {
+        initial: json!(-1),
+        ..super::options()
+    };
+    for (key, expected) in [("a", Unknown), ("b", Invalid)] {
+        let log = format!("{start}delete,{key},,7,8\nread,a,-1,9,10\n");
+        let history = super::Mapping::default().read(log.as_bytes(), super::ReadOptions::default());
+        assert_eq!(
+            ordeal_checker::check(&history.unwrap(), &options).verdict,
+            expected
+        );
+    }
+}

@@ -41,7 +41,7 @@ use layout::{Cells, Layout, Record};
 use names::Role;
 pub(super) use names::has_other_completions;
 pub(crate) use names::{Kind, is_one_of};
-pub(crate) use odd_answers::{odd_answers, written_value};
+pub(crate) use odd_answers::{odd_answers, odd_answers_besides, written_value};
 pub use statements::Mapping;
 pub(super) use statements::Mode;
 use suspects::Completion;

@@ -19,15 +19,27 @@ const PLAIN_WRITES: &str = "write put set";
 
 /// The completions with odd answers, each with its question.
 pub(crate) fn odd_answers(history: &History) -> Vec<(usize, Question)> {
+    odd_answers_besides(history, &|_| false)
+}
+
+/// The same, if the arguments of some operations may be placeholders, and not values that were written.
+pub(crate) fn odd_answers_besides(
+    history: &History,
+    is_unclear: &dyn Fn(&str) -> bool,
+) -> Vec<(usize, Question)> {
     let origin = history.origin();
-    if !origin.is_free_form || !may_have_any(history) {
+    let unclear: Vec<bool> = history.functions().iter().map(|f| is_unclear(f)).collect();
+    if !origin.is_free_form || !(unclear.contains(&true) || may_have_any(history)) {
         return Vec::new();
     }
     let kinds: Vec<Kind> = history.functions().iter().map(|f| Kind::of(f)).collect();
     let kind = |entry: &Entry| kinds[history.function_of(entry.invoked as usize)];
     let entries = entries(history).unwrap_or_default();
     let mut written = HashSet::new();
-    for entry in entries.iter().filter(|it| kind(it) != Kind::Read) {
+    for entry in entries
+        .iter()
+        .filter(|it| kind(it) != Kind::Read && !unclear[history.function_of(it.invoked as usize)])
+    {
         written.insert(written_value(history, kind(entry), entry.argument));
     }
     let looks = LazyCell::new(|| Looks::of(history, &written));
