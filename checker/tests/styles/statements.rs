@@ -102,3 +102,23 @@ fn a_placeholder_is_no_value_although_it_is_an_argument_or_the_initial_one() {
         );
     }
 }
+
+#[test]
+fn a_duration_with_its_own_unit_may_be_rounded_too() {
+    let log =
+        "op,value,start,elapsed\nwrite,4,10:00:00.1,D\nwrite,5,10:00:02.1,D\nread,4,10:00:02.3,D\n";
+    for (duration, expected) in [("00:00:00", Unknown), ("00:00:00.012", Invalid)] {
+        assert_eq!(verdict(&log.replace('D', duration), &json!({})), expected);
+    }
+}
+
+#[test]
+fn an_answer_can_have_a_meaning_in_one_operation() {
+    let log = "op,value,start,end\nwrite,5,1,2\nread,5,3,4\nread,7,5,6\n";
+    for (name, expected) in [("value of read", Valid), ("value of write", Invalid)] {
+        assert_eq!(
+            verdict(log, &json!({"outcomes": {name: {"7": "fail"}}})),
+            expected
+        );
+    }
+}

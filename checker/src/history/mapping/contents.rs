@@ -96,13 +96,14 @@ pub(super) fn answer<'a>(record: &'a Record, kind: Kind, layout: &Layout) -> Opt
 /// Fails for a read whose output is stated to be `ok`, and that has another value. Either can be what it has read.
 pub(super) fn require_one_answer(
     record: &Record,
+    operation: &str,
     (field, answer): &(usize, Cell),
     layout: &Layout,
 ) -> Result<(), Unexpected> {
     let (value, output) = (&record[Role::Value], &layout.names[*field]);
     let is_ok = || {
         layout
-            .entry(*field, answer)
+            .entry_in(operation, *field, answer)
             .is_some_and(|it| it.1 == Meaning::Outcome(Outcomes::OK))
     };
     if value.is_zero() || value == answer || !is_ok() {
@@ -134,6 +135,7 @@ pub(super) fn kind_of_answer(answer: Option<&Cell>, layout: &Layout) -> Answer {
 pub(super) fn answer_as_signal<'a>(
     answer: &Cell,
     (record, cells): (&Record, &'a Cells<'a>),
+    operation: &str,
     kind: Kind,
     layout: &Layout,
 ) -> Option<&'a (usize, Cell<'a>)> {
@@ -166,5 +168,5 @@ pub(super) fn answer_as_signal<'a>(
     let may_be_outcome = is_word
         && layout.roles[entry.0] == Some(Role::Output)
         && !layout.mapping.has_by_flag(Role::Output);
-    (may_be_outcome || layout.entry(entry.0, answer).is_some()).then_some(entry)
+    (may_be_outcome || layout.entry_in(operation, entry.0, answer).is_some()).then_some(entry)
 }

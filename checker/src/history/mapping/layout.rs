@@ -172,6 +172,19 @@ impl Layout {
             .then(|| self.mapping.entry(name, &cell.name()))?
     }
 
+    /// The same in one operation, whose own entry comes first.
+    #[inline]
+    pub(super) fn entry_in(
+        &self,
+        operation: &str,
+        field: usize,
+        cell: &Cell,
+    ) -> Option<&(String, Meaning)> {
+        self.mapping
+            .scoped_entry(&self.names[field], operation, cell)
+            .or_else(|| self.entry(field, cell))
+    }
+
     /// The cells with null for each placeholder. None if the mapping has none.
     #[inline]
     pub(super) fn without_placeholders<'a>(

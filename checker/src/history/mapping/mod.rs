@@ -348,12 +348,13 @@ impl Mapper {
             has_output: !record[Role::Output].is_null(),
             has_end,
         };
+        let f = &history.functions()[usize::from(head.f)];
         match answer
-            .and_then(|it| contents::answer_as_signal(it, (record, cells), kind, &self.layout))
+            .and_then(|it| contents::answer_as_signal(it, (record, cells), f, kind, &self.layout))
         {
             Some(signal) => {
                 if kind == Kind::Read {
-                    contents::require_one_answer(record, signal, &self.layout)?;
+                    contents::require_one_answer(record, f, signal, &self.layout)?;
                 }
                 self.endings
                     .add(row, shape, &[&record.signals[..], &[signal]].concat());

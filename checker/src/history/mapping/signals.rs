@@ -45,10 +45,7 @@ impl<'a> Signal<'a> {
         if role == Role::Status && *value == false && layout.mapping.has_by_flag(role) {
             usual = Some((Outcomes::FAIL, Source::Usual));
         }
-        let stated = layout
-            .mapping
-            .scoped_entry(&layout.names[field], operation, &cell)
-            .or_else(|| layout.entry(field, &cell));
+        let stated = layout.entry_in(operation, field, &cell);
         let (outcomes, source) = match (stated, usual) {
             // `*` stands for the values that have no meaning yet.
             (Some((text, _)), Some(usual)) if text == "*" && usual.0.is_single() => usual,

@@ -83,6 +83,9 @@ pub(super) fn add_durations(
         };
         u64::try_from(count).map_err(|_| too_long())
     };
+    let have_own_units = durations
+        .iter()
+        .any(|it| matches!(it, Some(Stamp::Nanoseconds(_))));
     let durations = durations
         .iter()
         .map(nanoseconds)
@@ -97,7 +100,8 @@ pub(super) fn add_durations(
         ));
     }
     let ticks_ns = [1_000_000_000, 1_000_000, 1_000].into_iter();
-    let mut ticks_ns = ticks_ns.filter(|tick| unit.is_some_and(|it| i128::from(*tick) <= it));
+    let mut ticks_ns =
+        ticks_ns.filter(|tick| have_own_units || unit.is_some_and(|it| i128::from(*tick) <= it));
     if let Some(tick_ns) = ticks_ns.find(|tick| durations.iter().all(|it| it.is_multiple_of(*tick)))
     {
         history.doubt(Doubt::Durations(tick_ns));
