@@ -94,8 +94,7 @@ impl Hook {
             Table::new(version, self.table),
             format!("ORDEAL-{}", log.id),
         );
-        let listed = table.list()?;
-        table.remove_chains(&listed, &[&chain, &format!("{chain}-X")])?;
+        let listed = table.take_chains(self.chain, [&chain, &format!("{chain}-X")])?;
         self.count(&listed, &chain, counters)
     }
 

@@ -45,22 +45,30 @@ impl Table {
 
     /// All rules with their counters, as commands.
     pub(crate) fn list(self) -> Result<String> {
-        tools::run(&[self.program, "-w", "10", "-t", self.name, "-v", "-S"])
+        tools::run_urgently(&[self.program, "-w", "10", "-t", self.name, "-v", "-S"], "")
     }
 
     /// Runs commands in one transaction.
     pub(crate) fn apply(self, commands: &[String]) -> Result<()> {
-        let input = format!("*{}\n{}\nCOMMIT\n", self.name, commands.join("\n"));
-        tools::feed(
-            &[
-                &format!("{}-restore", self.program),
-                "-w",
-                "10",
-                "--noflush",
-            ],
-            input.as_bytes(),
-        )
-        .map(drop)
+        self.restore(&commands.join("\n")).map(drop)
+    }
+
+    fn restore(self, commands: &str) -> Result<String> {
+        let program = format!("{}-restore", self.program);
+        let input = format!("*{}\n{commands}\nCOMMIT\n", self.name);
+        tools::run_urgently(&[&program, "-w", "10", "--noflush"], &input)
+    }
+
+    /// Removes two chains, and returns the [list](Self::list) from before that. It takes one call if only `hook` jumps to them.
+    pub(crate) fn take_chains(self, hook: &str, [first, second]: [&str; 2]) -> Result<String> {
+        let usual = format!(
+            "-S -v\n-D {hook} -j {first}\n-F {first}\n-X {first}\n-F {second}\n-X {second}"
+        );
+        self.restore(&usual).or_else(|_| {
+            let listed = self.list()?;
+            self.remove_chains(&listed, &[first, second])?;
+            Ok(listed)
+        })
     }
 
     /// Removes those of the chains that are [`listed`](Self::list), and the jumps to the first one.

@@ -11,11 +11,12 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
 use rustix::fs::{MemfdFlags, memfd_create};
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::{Pid, Signal, kill_process_group, setpriority_process};
 
 use crate::agent::{OWN_PROGRAM, PATH};
 
 const LIMIT: Duration = Duration::from_secs(55);
+const HIGHEST_PRIORITY: i32 = -20;
 const LONG_LIMIT: Duration = Duration::from_secs(3600);
 
 pub(crate) struct ToolOutput {
@@ -137,6 +138,21 @@ pub(crate) fn feed(argv: &[&str], input: &[u8]) -> Result<Vec<u8>> {
 
 pub(crate) fn run(argv: &[&str]) -> Result<String> {
     Ok(String::from_utf8_lossy(&feed(argv, &[])?).into_owned())
+}
+
+/// For a short program that begins or ends a fault. On a busy host, it does not queue behind the system's threads.
+pub(crate) fn run_urgently(argv: &[&str], input: &str) -> Result<String> {
+    // A priority belongs to a thread, and its children inherit it.
+    let run = || {
+        // Containers may refuse this.
+        let _ = setpriority_process(None, HIGHEST_PRIORITY);
+        feed(argv, input.as_bytes())
+    };
+    let output = std::thread::scope(|scope| {
+        let thread = std::thread::Builder::new().spawn_scoped(scope, run)?;
+        thread.join().expect("running a program does not panic")
+    })?;
+    Ok(String::from_utf8_lossy(&output).into_owned())
 }
 
 /// For a program that copies a system's data.
