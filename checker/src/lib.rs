@@ -117,7 +117,7 @@ pub fn draft_mapping(
     mapping: &Mapping,
     options: ReadOptions,
 ) -> Result<String, ReadError> {
-    mapping.draft(files, options, &pipeline::spelling::is_operation)
+    mapping.draft(files, options, pipeline::spelling::unclear_operations)
 }
 
 /// Checks that a history is linearizable with respect to a specification of your own. The model,

@@ -27,6 +27,7 @@ pub(crate) fn choose(
     needs_levels: bool,
     level: Option<NamedLevel>,
 ) -> Result<Model, String> {
+    let spellings = history.functions();
     let history = &*spelling::for_any_model(history);
     if needs_levels {
         let (of_transactions, others): (Vec<&Model>, Vec<&Model>) =
@@ -73,16 +74,21 @@ pub(crate) fn choose(
         // The other operations are reported as not understood.
         [] if writes_registers && !is_of_transactions(history) => Ok(register::MODEL),
         [] => {
-            let most = models.iter().map(|it| known(it)).max().unwrap_or(0);
-            let closest = models.into_iter().filter(|it| known(it) == most);
-            let advice = match most {
-                0 => "`ordeal help check` lists the operations of each model".to_owned(),
-                _ => format!("the closest are {}", list(&closest.collect::<Vec<_>>())),
+            let used = spellings.iter().zip(is_used).filter(|it| it.1);
+            let used: Vec<String> = used.map(|it| it.0.clone()).collect();
+            let advice = match spelling::closest_model(&used) {
+                (_, lacking) if lacking.len() == used.len() => {
+                    "`ordeal help check` lists the operations of each model".to_owned()
+                }
+                (model, lacking) if lacking.is_empty() => {
+                    format!("{} has these names, but with other values", model.name)
+                }
+                (model, lacking) => format!("{} has all but {}", model.name, lacking.join(", ")),
             };
             Err(format!(
                 "no model understands all operations ({}): {advice}; choose one with --model, and \
                  rename operations with --map",
-                names.join(", ")
+                used.join(", ")
             ))
         }
         ref several => Err(format!(

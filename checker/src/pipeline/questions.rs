@@ -187,6 +187,17 @@ fn refusals(history: &History, model: &Model) -> Vec<Option<Value>> {
     history.functions().iter().map(refusal).collect()
 }
 
+/// By the row of a completion: that of its invocation.
+fn invocations(history: &History) -> Vec<u32> {
+    let mut rows: Vec<u32> = (0..history.len() as u32).collect();
+    for call in history.calls().unwrap_or_default().iter() {
+        if let Some(row) = call.completion() {
+            rows[row] = call.invoke;
+        }
+    }
+    rows
+}
+
 /// The history in which each of these operations has a strict outcome. None if they have it already.
 fn strict(
     history: &History,
@@ -196,7 +207,23 @@ fn strict(
 ) -> Option<History> {
     let refusals = refusals(history, model);
     let mut reading = None;
+    let read = history
+        .functions()
+        .iter()
+        .position(|f| Kind::of(f) == Kind::Read);
+    let invocations = std::cell::LazyCell::new(|| invocations(history));
     for &(row, question) in open {
+        let may_lack_value =
+            question.outcomes.without(Outcomes::OK) == Outcomes::ABSENT | Outcomes::FAIL;
+        if let Some(read) = read
+            && may_lack_value
+            && !succeeded(question)
+            && refusals[history.function_of(row)].is_none()
+        {
+            let reading = reading.get_or_insert_with(|| history.clone());
+            reading.set_read_of_null([invocations[row] as usize, row], read as u16);
+            continue;
+        }
         // A user's model may take a flag for the answer.
         let is_flag = model.custom.is_some() && question.value == "false";
         let refusal = refusals[history.function_of(row)]
@@ -222,12 +249,7 @@ fn strict(
 /// The history in which each of these operations has the outcome that allows the most. None if they have it
 /// already. The rows in `unwritten` have answers that nobody wrote.
 fn lenient(history: &History, open: &[Open], unwritten: &HashSet<usize>) -> Option<History> {
-    let mut arguments = vec![ValueId::NULL; history.len()];
-    for call in history.calls().unwrap_or_default().iter() {
-        if let Some(row) = call.completion() {
-            arguments[row] = history.value_column()[call.invoke as usize];
-        }
-    }
+    let invocations = invocations(history);
     let is_read: Vec<bool> = history
         .functions()
         .iter()
@@ -252,7 +274,7 @@ fn lenient(history: &History, open: &[Open], unwritten: &HashSet<usize>) -> Opti
             reading.set_value(row, ValueId::NULL);
         } else {
             reading.set_type(row, Type::Info);
-            reading.set_value(row, arguments[row]);
+            reading.set_value(row, history.value_column()[invocations[row] as usize]);
         }
     }
     reading

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use crate::history::History;
 use crate::history::mapping::is_one_of;
 use crate::model::Model;
-use crate::models::ALL;
+use crate::models::{ALL, kv};
 
 /// An operation, and other words for it.
 const SYNONYMS: [(&str, &str); 6] = [
@@ -27,14 +27,33 @@ pub(super) fn for_any_model(history: &History) -> Cow<'_, History> {
     among(ALL, history)
 }
 
-/// True if some model has an operation of this name, in any spelling.
-pub(crate) fn is_operation(f: &str) -> bool {
-    let mut names = ALL
-        .iter()
-        .flat_map(|it| it.operations)
-        .flat_map(|it| it.names);
+/// True if a model has an operation of this name, in any spelling.
+fn has_operation(model: &Model, f: &str) -> bool {
+    let mut names = model.operations.iter().flat_map(|it| it.names);
     names.any(|it| is_one_of(f, &it.replace('-', "")))
-        || SYNONYMS.iter().any(|it| is_one_of(f, it.1))
+        || SYNONYMS
+            .iter()
+            .any(|it| is_one_of(f, it.1) && model.understands(it.0))
+}
+
+/// The first model that has the most of these operations, and those that it lacks.
+pub(super) fn closest_model(operations: &[String]) -> (&'static Model, Vec<String>) {
+    let lacking = |model| {
+        operations
+            .iter()
+            .filter(|f| !has_operation(model, f))
+            .cloned()
+            .collect::<Vec<_>>()
+    };
+    let all = ALL.iter().map(|model| (model, lacking(model)));
+    all.min_by_key(|it| it.1.len()).expect("there are models")
+}
+
+/// None if one model has all these operations. Otherwise those that are not a key-value store's, which most logs are about.
+pub(crate) fn unclear_operations(mut operations: Vec<String>) -> Vec<String> {
+    let is_clear = closest_model(&operations).1.is_empty();
+    operations.retain(|f| !is_clear && !has_operation(&kv::MODEL, f));
+    operations
 }
 
 fn among<'a>(models: &[Model], history: &'a History) -> Cow<'a, History> {

@@ -25,7 +25,7 @@ fn a_read_has_no_condition_that_could_fail() {
 fn a_reply_beside_a_value_is_not_taken_for_that_value() {
     let sound = "client,op,value,start,end,reply\n1,add,5,1,2,STORED\n1,add,6,3,4,EXISTS\n1,read,5,5,6,VALUE\n1,delete,-,7,-,NONE\n";
     let mut mapping = json!({
-        "operations": {"add": "put-if-absent"},
+        "operations": {"add": "put if absent"},
         "outcomes": {
             "reply": {"STORED": "ok", "VALUE": "ok", "EXISTS": "mismatch", "NONE": "unknown"},
             "value": {"-": "empty"},
@@ -121,4 +121,37 @@ fn an_answer_can_have_a_meaning_in_one_operation() {
             expected
         );
     }
+}
+
+#[test]
+fn a_write_that_finds_no_value_shows_what_a_read_would() {
+    let sound = "op,value,start,end,status\nupdate,4,1,2,404\nwrite,5,3,4,200\nread,5,5,6,200\n";
+    let lost = format!("{sound}update,6,7,8,404\n");
+    let mut mapping = json!({"operations": {"update": "write"}});
+    assert_eq!(
+        [sound, &lost].map(|it| verdict(it, &mapping)),
+        [Valid, Unknown]
+    );
+    for (meaning, expected) in [("absent", Invalid), ("fail", Valid)] {
+        mapping["outcomes"] = json!({"status of update": {"404": meaning}});
+        assert_eq!(
+            [sound, &lost].map(|it| verdict(it, &mapping)),
+            [Valid, expected]
+        );
+    }
+}
+
+#[test]
+fn operations_of_different_models_are_asked_for_as_the_file_spells_them() {
+    let log = "op,value,start,end\nINSERT,4,1,2\nGET,4,3,4\nREMOVE,,5,6\nPUT,5,7,8\n";
+    let (files, mapping) = (
+        [("log".into(), log.into())],
+        serde_json::from_str("{}").unwrap(),
+    );
+    let options = ordeal_checker::history::ReadOptions::default();
+    let draft = ordeal_checker::draft_mapping(&files, &mapping, options).unwrap();
+    assert!(
+        draft.contains("operations:\n  INSERT: OPEN\n  REMOVE: OPEN\n\n"),
+        "{draft}"
+    );
 }

@@ -93,7 +93,7 @@ impl Mapping {
         &self,
         files: &[(String, Vec<u8>)],
         options: ReadOptions,
-        is_operation: &dyn Fn(&str) -> bool,
+        unclear: fn(Vec<String>) -> Vec<String>,
     ) -> Result<String, ReadError> {
         let mut surveying = self.clone();
         surveying.mode = Mode::Survey;
@@ -102,7 +102,7 @@ impl Mapping {
             Err(ReadError::Syntax { .. } | ReadError::Binary(_)) => None,
             read => Some(read?),
         };
-        Ok(draft(self, &survey, read.as_ref(), is_operation))
+        Ok(draft(self, &survey, read.as_ref(), unclear))
     }
 }
 

@@ -43,8 +43,9 @@ fields:
 ";
 
 const OPERATIONS: &str = "
-# The model's name for each operation, as in `fetch: read`. `ordeal help check` lists the names.
-# `add: put-if-absent` is for a write that only succeeds if there is no value.
+# The model's name for each operation, as in `fetch: read`. A register has read, write, cas and delete;
+# `ordeal help check` lists the other models.
+# `add: put if absent` is for a write that only succeeds if there is no value.
 operations:
 ";
 
@@ -69,12 +70,13 @@ struct Uses<'a> {
     row: usize,
 }
 
-/// `survey` has every field as an unknown one. `read` is the history, unless the file was refused.
+/// `survey` has every field as an unknown one. `read` is the history, unless the file was refused. `unclear` selects the
+/// operations that may need another name.
 pub(in crate::history) fn draft(
     mapping: &Mapping,
     survey: &History,
     read: Option<&History>,
-    is_operation: &dyn Fn(&str) -> bool,
+    unclear: fn(Vec<String>) -> Vec<String>,
 ) -> String {
     let mut asked = read.map(open_values).unwrap_or_default();
     let [mut fields, mut operations, mut outcomes] =
@@ -114,12 +116,8 @@ pub(in crate::history) fn draft(
             && values.len() <= SHOWN_MAX
             && values.iter().all(|it| is_word(&it.0));
         if role == Some(Role::F) || may_name_operations {
-            for f in values
-                .iter()
-                .map(|it| name(it.0.clone()))
-                .filter(|f| !is_operation(f))
-                .take(VALUES_MAX)
-            {
+            let all = values.iter().map(|it| name(it.0.clone()));
+            for f in unclear(all.collect()).into_iter().take(VALUES_MAX) {
                 let entry = if may_name_operations {
                     format!("{OPEN}  # only if {} is f", scalar(field))
                 } else {

@@ -38,9 +38,9 @@ pub(super) use clients::note_on_names;
 pub(super) use draft::draft;
 use endings::{Endings, Shape};
 use layout::{Cells, Layout, Record};
-use names::Role;
 pub(super) use names::has_other_completions;
 pub(crate) use names::{Kind, is_one_of};
+use names::{Role, is_write};
 pub(crate) use odd_answers::{odd_answers, odd_answers_besides, written_value};
 pub use statements::Mapping;
 pub(super) use statements::Mode;
@@ -285,8 +285,7 @@ impl Mapper {
     fn function(&mut self, history: &mut History, name: &str) -> Result<u16, Unexpected> {
         let number = history.try_function(name)?;
         if usize::from(number) == self.kinds.len() {
-            let renamed = self.layout.mapping.renames.iter().find(|it| it.0 == name);
-            self.kinds.push(Kind::of(renamed.map_or(name, |it| &it.1)));
+            self.kinds.push(Kind::of(self.layout.mapping.renamed(name)));
         }
         Ok(number)
     }
@@ -405,6 +404,45 @@ impl Mapper {
         }
         open.retain(|it| history.process_column()[it.0 as usize] != Process::NEMESIS);
         history.set_open_rows(open);
+        if decisions.iter().any(|it| it.lacks_value) {
+            let rows = self
+                .endings
+                .rows
+                .iter()
+                .filter(|it| decisions[it.1 as usize].lacks_value);
+            self.settle_lacking(history, rows.map(|it| it.0))?;
+        }
+        Ok(())
+    }
+
+    /// Turns the writes that have found no value into reads. No model has a write that needs a value.
+    fn settle_lacking(
+        &self,
+        history: &mut History,
+        completions: impl Iterator<Item = u32>,
+    ) -> Result<(), Unexpected> {
+        let read = match self.kinds.iter().position(|it| *it == Kind::Read) {
+            Some(number) => number as u16,
+            None => history.try_function("get")?,
+        };
+        let mut others = std::collections::BTreeSet::new();
+        for row in completions {
+            let f = history.row(row as usize).f;
+            if is_write(self.layout.mapping.renamed(f)) {
+                history
+                    .set_read_of_null([self.clients.invocation(row) as usize, row as usize], read);
+            } else {
+                others.insert(f.to_owned());
+            }
+        }
+        if others.is_empty() {
+            history.note("a write that found no value is shown as a read of null".into());
+        }
+        for f in others {
+            history.add_unread(format!(
+                "`absent` for the operation {f:?} (with `fail`, it shows nothing)"
+            ));
+        }
         Ok(())
     }
 

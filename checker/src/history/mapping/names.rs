@@ -268,6 +268,11 @@ pub(in crate::history) fn has_other_completions(start: &[u8]) -> bool {
     })
 }
 
+/// True if an operation replaces the value of a key. If it is refused because the key has none, it shows what a read would.
+pub(super) fn is_write(f: &str) -> bool {
+    is_one_of(f, "write w put set")
+}
+
 /// Tells whether the only value of an operation is its argument or its answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {

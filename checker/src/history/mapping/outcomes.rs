@@ -42,6 +42,8 @@ pub(super) struct Decision {
     error: Option<ValueId>,
     question: Option<u32>,
     pub(super) basis: Basis,
+    /// The operation needs a value, and has found none.
+    pub(super) lacks_value: bool,
 }
 
 /// How the whole file uses its fields.
@@ -60,7 +62,6 @@ struct Usage<'a> {
     has_output: Vec<bool>,
     /// True if some record has no error at all, not even an empty one.
     has_null_error: bool,
-    has_absent_writes: std::cell::Cell<bool>,
 }
 
 /// Decides each ending.
@@ -81,16 +82,9 @@ pub(super) fn decide(
     origin.is_free_form = !all.iter().all(|it| it.iter().any(Signal::is_jepsens_type));
     origin.answer_fields = Some([true, false].map(|of_reads| usage.answer_field(of_reads)));
     let pairs = endings.distinct.iter().zip(all);
-    let decisions = pairs
+    pairs
         .map(|(ending, signals)| usage.decide(history, ending, signals))
-        .collect();
-    if usage.has_absent_writes.get() {
-        history.note(
-            "a write that found no value counts as failed; whether its key had one is not checked"
-                .into(),
-        );
-    }
-    decisions
+        .collect()
 }
 
 /// Writes the decisions into the history. Returns the rows with open questions, and the numbers of these.
@@ -151,7 +145,6 @@ impl<'a> Usage<'a> {
             has_answer: vec![false; kinds.len()],
             has_output: vec![false; kinds.len()],
             has_null_error: false,
-            has_absent_writes: false.into(),
         };
         for (Ending { shape, .. }, signals) in endings {
             let f = usize::from(shape.f);
@@ -382,7 +375,7 @@ impl<'a> Usage<'a> {
         })
     }
 
-    /// A value such as a count of rows means something else in each operation. If its stated meaning does not fit this one, returns
+    /// A value such as a count of rows means something else in each operation. If its meaning does not fit this one, returns
     /// the name under which the mapping can say more, and the possible outcomes.
     fn misfit(
         &self,
@@ -391,13 +384,22 @@ impl<'a> Usage<'a> {
         signal: &Signal,
     ) -> Option<(String, Outcomes)> {
         let outcomes = match (signal.outcomes, self.kind(shape)) {
+            // A write's 404 may be about its key, or about its table.
+            (Outcomes::ABSENT, Kind::Other)
+                if matches!(
+                    signal.role,
+                    Role::Status | Role::Error | Role::Type | Role::Output
+                ) =>
+            {
+                Outcomes::ABSENT | Outcomes::FAIL
+            }
             _ if !signal.is_stated() => return None,
             (Outcomes::MISMATCH, Kind::Read | Kind::Delete) => Outcomes::ABSENT | Outcomes::FAIL,
             // An upsert finds no value, and writes one.
             (Outcomes::ABSENT | Outcomes::MISMATCH, Kind::Other)
                 if signal.role == Role::Outcome =>
             {
-                Outcomes::OK | Outcomes::FAIL
+                Outcomes::OK | Outcomes::FAIL | signal.outcomes.without(Outcomes::MISMATCH)
             }
             _ => return None,
         };
@@ -524,9 +526,6 @@ impl<'a> Usage<'a> {
             _ if is_answer || outcome == Outcomes::OK => Type::Ok,
             _ => Type::Fail,
         };
-        if outcome == Outcomes::ABSENT && kind == Kind::Other {
-            self.has_absent_writes.set(true);
-        }
         // A transaction may have results even if it did not succeed.
         let has_results = shape.has_output && shape.answer == Answer::Data;
         let content = match kind {
@@ -554,6 +553,7 @@ impl<'a> Usage<'a> {
             error,
             question: None,
             basis: Basis::Settled,
+            lacks_value: outcome == Outcomes::ABSENT && kind == Kind::Other && !is_answer,
         }
     }
 

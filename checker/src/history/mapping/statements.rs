@@ -13,8 +13,8 @@ use crate::history::question::Outcomes;
 /// Marks an open question in a mapping file. Such an entry says nothing.
 pub(super) const OPEN: &str = "OPEN";
 
-/// Stands for a `cas` that expects no value, and whose record has only the new one.
-pub(super) const PUT_IF_ABSENT: &str = "put-if-absent";
+/// Stands for a `cas` that expects no value, and whose record has only the new one. The spaces keep it apart from users' names.
+pub(super) const PUT_IF_ABSENT: &str = "put if absent";
 
 /// The most entries in one section of a mapping file, which are searched linearly.
 const ENTRIES_MAX: usize = 1 << 10;
@@ -125,6 +125,11 @@ impl Mapping {
                 if is_insertion { "cas" } else { new }.to_owned(),
             ));
         }
+    }
+
+    pub(super) fn renamed<'a>(&'a self, operation: &'a str) -> &'a str {
+        let entry = self.renames.iter().find(|it| it.0 == operation);
+        entry.map_or(operation, |it| &it.1)
     }
 
     /// True if even ops in Jepsen's form go through the mapping.
