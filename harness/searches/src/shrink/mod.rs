@@ -159,27 +159,23 @@ impl Search<'_> {
 
     /// [Confirms](Self::confirm) the smallest plan. If it fails too seldom, tries it with more repetitions, and then
     /// the `larger` plans that it came from: a fault that it does not need can still make the failure likely.
-    fn make_reliable(&mut self, larger: [Failing; 2]) -> Result<(u32, u32)> {
-        let is_rare = |(failed, repeated)| 5 * failed < 4 * repeated;
+    fn make_reliable(&mut self, larger: [Failing; 2]) -> Result<FailureRate> {
         let mut seen = std::collections::BTreeSet::from([self.smallest.folder.name()]);
         let larger = larger
             .into_iter()
             .filter(|it| seen.insert(it.folder.name()));
-        let (mut best, mut rate) = (self.smallest.clone(), self.confirm()?);
-        for other in [None].into_iter().chain(larger.map(Some)) {
-            if !is_rare(rate) {
-                break;
-            }
+        let first = (self.smallest.clone(), self.confirm()?);
+        let others = [None].into_iter().chain(larger.map(Some)).map(|other| {
             match other {
                 Some(earlier) => self.smallest = earlier,
-                None if self.narrow(best.likelier(&[usize::MAX]))?.is_some() => {}
-                None => continue,
+                None if self
+                    .narrow(self.smallest.likelier(&[usize::MAX]))?
+                    .is_some() => {}
+                None => return Ok(None),
             }
-            let own = self.confirm()?;
-            if own.0 > rate.0 {
-                (best, rate) = (self.smallest.clone(), own);
-            }
-        }
+            Ok(Some((self.smallest.clone(), self.confirm()?)))
+        });
+        let (best, rate) = most_reliable(first, others.filter_map(Result::transpose))?;
         self.smallest = best;
         Ok(rate)
     }
@@ -272,8 +268,8 @@ impl Search<'_> {
         Ok(Some(at))
     }
 
-    /// The repetitions of the smallest plan that failed, and all that were whole.
-    fn confirm(&self) -> Result<(u32, u32)> {
+    /// Repeats the smallest plan.
+    fn confirm(&self) -> Result<FailureRate> {
         let (times, Failing { plan, failure, .. }) = (self.limits.confirm, &self.smallest);
         if self.limits.cut_off.is_some_and(|it| it < Instant::now()) {
             return Ok((0, 0));
@@ -296,6 +292,25 @@ impl Search<'_> {
     }
 }
 
+/// The repetitions of a plan that failed, and all that were whole.
+type FailureRate = (u32, u32);
+
+/// The first plan that fails in four of five runs, or else the one that has failed most often. Takes no more of `others` than needed.
+fn most_reliable<T>(
+    mut best: (T, FailureRate),
+    mut others: impl Iterator<Item = Result<(T, FailureRate)>>,
+) -> Result<(T, FailureRate)> {
+    while let (failed, repeated) = best.1
+        && 5 * failed < 4 * repeated
+        && let Some((plan, rate)) = others.next().transpose()?
+    {
+        if rate.0 > failed {
+            best = (plan, rate);
+        }
+    }
+    Ok(best)
+}
+
 /// Describes the size of a plan.
 pub fn size(plan: &Plan, results: &Results) -> String {
     let playbook = &plan.loaded.playbook;
@@ -314,4 +329,21 @@ pub fn size(plan: &Plan, results: &Results) -> String {
         many(clients, "client"),
         results.figures.ops,
     )
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_larger_plan_is_only_tried_and_kept_if_the_smaller_ones_fail_too_seldom() {
+        for (failures, kept, untried) in [
+            ([4, 5, 5], 0, 2),
+            ([3, 4, 5], 1, 1),
+            ([1, 2, 2], 1, 0),
+            ([2, 0, 1], 0, 0),
+        ] {
+            let mut plans = failures.into_iter().map(|it| (it, 5)).enumerate();
+            let best = super::most_reliable(plans.next().unwrap(), plans.by_ref().map(Ok)).unwrap();
+            assert_eq!((best.0, plans.len()), (kept, untried), "{failures:?}");
+        }
+    }
 }
