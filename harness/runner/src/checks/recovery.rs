@@ -36,30 +36,30 @@ pub(crate) struct Problem {
     pub description: String,
     /// The last lines of the node's log.
     pub log: String,
-    pub doubt: Option<Doubt>,
+    pub doubt: Option<Caveat>,
     pub time_ns: u64,
     pub(crate) ailment: Ailment,
 }
 
 /// Why a [`Problem`] may not be the system's fault.
 #[derive(Debug, Clone)]
-pub(crate) struct Doubt {
+pub(crate) struct Caveat {
     reason: String,
     is_of_load: bool,
 }
 
-impl Doubt {
-    pub(crate) fn of_load(details: &str) -> Doubt {
-        Doubt {
+impl Caveat {
+    pub(crate) fn of_load(details: &str) -> Caveat {
+        Caveat {
             reason: format!("{OVERLOADED}{details}"),
             is_of_load: true,
         }
     }
 }
 
-impl<T: AsRef<str>> From<T> for Doubt {
-    fn from(reason: T) -> Doubt {
-        Doubt {
+impl<T: AsRef<str>> From<T> for Caveat {
+    fn from(reason: T) -> Caveat {
+        Caveat {
             reason: reason.as_ref().into(),
             is_of_load: false,
         }

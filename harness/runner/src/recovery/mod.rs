@@ -17,7 +17,7 @@ use ordeal_store::verdict::{Behaviour, FaultRecord, excuses};
 use ordeal_system::{Configuration, Members, Node};
 
 use super::checks::crashes::LOG_LINES_SHOWN;
-use super::checks::recovery::{Ailment, Doubt, OVERLOADED, Observed, Problem};
+use super::checks::recovery::{Ailment, Caveat, OVERLOADED, Observed, Problem};
 use super::recorder::Recorder;
 use super::tally::{Access, Unserved};
 use super::{Deployed, RunContext};
@@ -446,7 +446,7 @@ impl<'a> Recovery<'a> {
             _ => None,
         });
         let overloaded = (is_starved && !self.has_had_its_time())
-            .then(|| Doubt::of_load(", so it may only be slow"));
+            .then(|| Caveat::of_load(", so it may only be slow"));
         for (at, problem) in problems.iter_mut().enumerate() {
             let member = self
                 .members
@@ -458,7 +458,7 @@ impl<'a> Recovery<'a> {
             });
             let of_machine = unreachable
                 .as_ref()
-                .map(Doubt::from)
+                .map(Caveat::from)
                 .or(overloaded.clone().filter(|_| may_be_slow));
             problem.doubt = problem.doubt.take().or(of_machine);
             if let Some(member) = member.filter(|_| at < MEMBERS_SAMPLED_MAX) {
@@ -574,14 +574,14 @@ impl<'a> Recovery<'a> {
     }
 
     /// Why the system may not be to blame for operations that fail.
-    fn doubt_about(&self, unserved: &Unserved) -> Option<Doubt> {
+    fn doubt_about(&self, unserved: &Unserved) -> Option<Caveat> {
         if unserved.has_other_cause {
             Some("the client, or the size of the data, may be the cause".into())
         } else if unserved.has_timed_out
             && let Some(earlier) = &self.own_waits
             && let Some(wait) = OwnWaits::read(THREADS).starvation_since(earlier)
         {
-            Some(Doubt::of_load(&format!(
+            Some(Caveat::of_load(&format!(
                 ": Ordeal waited {wait:.0?} for each turn on a processor"
             )))
         } else {
