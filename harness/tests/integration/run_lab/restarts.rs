@@ -53,3 +53,27 @@ fn an_exit_at_a_restart_is_a_finding_that_an_earlier_disk_error_does_not_explain
         assert_contains(&lab.ordeal("findings --check").exits(code).stdout, &[title]);
     }
 }
+
+#[test]
+fn an_exit_is_a_finding_although_the_harness_fails_later() {
+    let Some(lab) = Lab::up("aborted", 1) else {
+        return;
+    };
+    lab.folder.write("system.yaml", SYSTEM);
+    let faults = "
+  - {kill: n1, at: 0s, for: 100ms}
+  - {command: {name: broken, on: n1, install: ['false'], verify: ['true'], heal: ['true']}, at: 0s, after: {log: crc mismatch}, for: 1s}";
+    let playbook = PLAYBOOK
+        .split_inclusive("faults:")
+        .next()
+        .unwrap()
+        .replace("during: 3s", "during: 60s")
+        + faults;
+    lab.run(&playbook)
+        .arg("--set=system.failure=crc mismatch")
+        .exits(3);
+    assert_contains(
+        &lab.ordeal("findings --check").exits(2).stdout,
+        &["exits: crc mismatch"],
+    );
+}
