@@ -12,7 +12,7 @@ use ordeal_control::{Call, ConnectProblem, Control, ControlError, Session};
 
 /// Runs a test on the only node of a new lab.
 fn with_node(name: &str, test: impl AsyncFnOnce(&Session)) {
-    if let Some(lab) = Lab::up(name, 1) {
+    if let Some(lab) = Lab::of_root(name, 1) {
         lab.with_control(async |_, control| test(control.host("n1")).await);
     }
 }
@@ -87,7 +87,7 @@ fn commands_are_quoted_concurrent_and_limited_in_time_and_output() {
 
 #[test]
 fn a_lost_connection_is_reopened() {
-    let Some(lab) = Lab::up("again", 1) else {
+    let Some(lab) = Lab::of_root("again", 1) else {
         return;
     };
     lab.with_control(async |_, control| {
@@ -125,7 +125,7 @@ fn a_file_is_copied_only_when_it_differs() {
 
 #[test]
 fn a_daemon_outlives_the_connection_and_dies_with_its_group() {
-    let Some(lab) = Lab::up("daemon", 1) else {
+    let Some(lab) = Lab::of_root("daemon", 1) else {
         return;
     };
     let family = "echo $GREETING; sleep 1111 & sleep 1111; wait";
@@ -293,7 +293,7 @@ async fn assert_problem(
 
 #[test]
 fn connection_errors_are_classified_and_suggest_a_fix() {
-    let Some(lab) = Lab::up("problems", 2) else {
+    let Some(lab) = Lab::of_root("problems", 2) else {
         return;
     };
     lab.with_control(async |cluster, _| {

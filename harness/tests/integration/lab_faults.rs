@@ -27,7 +27,7 @@ async fn assert_clean(session: &Session) {
 
 #[test]
 fn faults_of_processor_and_memory_are_healed() {
-    with_scene(Lab::up("work", 2), async |lab, scene| {
+    with_scene(Lab::of_root("work", 2), async |lab, scene| {
         let n1 = scene.control.host("n1").clone();
         let before = scene.state("n1").await;
         let succeeds = |script: &str| lab.exec_ok("n1", &["sh", "-c", script]);
@@ -75,7 +75,7 @@ fn faults_of_processor_and_memory_are_healed() {
 
 #[test]
 fn some_packets_between_nodes_are_lost() {
-    with_scene(Lab::up("loss", 2), async |_, scene| {
+    with_scene(Lab::of_root("loss", 2), async |_, scene| {
         let n1 = scene.control.host("n1").clone();
         let loss = scene.install("loss: {on: n1, share: 60%}").await;
         let rules = sh(&n1, "iptables -S").await;
@@ -95,7 +95,7 @@ fn some_packets_between_nodes_are_lost() {
 
 #[test]
 fn packets_are_delayed_if_the_kernel_supports_it() {
-    with_scene(Lab::up("netem", 2), async |_, scene| {
+    with_scene(Lab::of_root("netem", 2), async |_, scene| {
         let n1 = scene.control.host("n1").clone();
         let connect = "start=$(date +%s%N); timeout 5 bash -c '</dev/tcp/n2/22'; \
                        echo $((($(date +%s%N) - start) / 1000000))";
@@ -182,7 +182,7 @@ fn a_daemon_does_not_outlive_its_disk_in_a_power_cut() {
 
 #[test]
 fn damage_changes_one_file_and_kills_the_daemon() {
-    with_scene(Lab::up("damage", 1), async |_, scene| {
+    with_scene(Lab::of_root("damage", 1), async |_, scene| {
         let n1 = scene.control.host("n1").clone();
         sh(&n1, "cd /var/lib/idle; head -c 1000 /dev/zero >old; sleep 0.02; head -c 1000 /dev/zero >'the log'").await;
         let cut = scene
@@ -244,7 +244,7 @@ fn damage_changes_one_file_and_kills_the_daemon() {
 
 #[test]
 fn faults_that_would_harm_the_machine_are_rejected() {
-    with_scene(Lab::up("refused", 1), async |_, scene| {
+    with_scene(Lab::of_root("refused", 1), async |_, scene| {
         let n1 = scene.control.host("n1").clone();
         for fault in [
             "clock: {by: 10s}",
@@ -265,7 +265,7 @@ fn faults_that_would_harm_the_machine_are_rejected() {
 
 #[test]
 fn a_fault_made_of_commands_is_verified_and_healed() {
-    with_scene(Lab::up("command", 1), async |_, scene| {
+    with_scene(Lab::of_root("command", 1), async |_, scene| {
         let n1 = scene.control.host("n1").clone();
         let fault = |install: &str| {
             format!(

@@ -7,7 +7,7 @@ use serde_json::json;
 
 /// A lab with an idle daemon on each node.
 fn idle_lab(test: &str) -> Option<Lab> {
-    let lab = Lab::up(test, 3)?;
+    let lab = Lab::of_root(test, 3)?;
     lab.with_control(async |_, control| {
         for session in control.sessions() {
             scene::idle().start(session).await.expect("it starts");

@@ -22,7 +22,7 @@ fn is_cut(lab: &Lab, node: &str, other: &str) -> bool {
 
 #[test]
 fn a_partition_cuts_only_its_own_links() {
-    with_scene(Lab::up("cuts", 3), async |lab, scene| {
+    with_scene(Lab::of_root("cuts", 3), async |lab, scene| {
         let before = lab.rules("n1");
         let leader = scene.install("partition: leader").await;
         assert_eq!(leader.description, "n1 n3 | n2");
@@ -49,7 +49,7 @@ fn a_partition_cuts_only_its_own_links() {
 
 #[test]
 fn a_partition_can_be_repeated_exactly() {
-    with_scene(Lab::up("shapes", 5), async |lab, scene| {
+    with_scene(Lab::of_root("shapes", 5), async |lab, scene| {
         let shapes = [
             "one", "minority", "majority", "halves", "ring", "bridge", "random", "one-way", "link",
         ];
@@ -73,7 +73,7 @@ fn a_partition_can_be_repeated_exactly() {
 
 #[test]
 fn killed_stopped_and_paused_daemons_run_again_after_the_heal() {
-    with_scene(Lab::up("daemons", 3), async |lab, scene| {
+    with_scene(Lab::of_root("daemons", 3), async |lab, scene| {
         for (fault, during) in [
             ("kill: leader", State::Stopped),
             ("stop: leader", State::Stopped),
@@ -112,7 +112,7 @@ fn killed_stopped_and_paused_daemons_run_again_after_the_heal() {
 
 #[test]
 fn a_daemon_runs_again_when_the_last_fault_that_stops_it_is_healed() {
-    with_scene(Lab::up("held", 1), async |_, scene| {
+    with_scene(Lab::of_root("held", 1), async |_, scene| {
         // A restart stays active, but does not keep the daemon down.
         let restart = scene.install("restart: {}").await;
         for fault in ["kill: n1", "pause: n1"] {
@@ -130,7 +130,7 @@ fn a_daemon_runs_again_when_the_last_fault_that_stops_it_is_healed() {
 
 #[test]
 fn a_partly_installed_fault_is_undone() {
-    with_scene(Lab::up("whole", 3), async |lab, scene| {
+    with_scene(Lab::of_root("whole", 3), async |lab, scene| {
         scene.nemesis.prepare().await.expect("prepare");
         // Break iptables on n3.
         lab.exec(
@@ -144,7 +144,7 @@ fn a_partly_installed_fault_is_undone() {
 
 #[test]
 fn a_partition_that_a_firewall_reload_removed_is_reported() {
-    with_scene(Lab::up("flushed", 3), async |lab, scene| {
+    with_scene(Lab::of_root("flushed", 3), async |lab, scene| {
         let partition = scene.install("partition: leader").await;
         lab.exec("n3", &["iptables", "--flush"]);
         let error = scene.nemesis.heal(partition.id).await;

@@ -250,7 +250,7 @@ fn a_backup_has_all_committed_data_and_founds_a_new_cluster() {
 
 #[test]
 fn commands_work_on_the_cluster_chosen_with_use() {
-    let Some(lab) = Lab::up("use", 1) else {
+    let Some(lab) = Lab::of_root("use", 1) else {
         return;
     };
     // Without `--on`.
@@ -280,7 +280,7 @@ fn status_and_members_work_on_etcd() {
         skip("install the package etcd-server");
         return;
     }
-    let Some(lab) = Lab::up("etcd", 4) else {
+    let Some(lab) = Lab::of_root("etcd", 4) else {
         return;
     };
     let deployed = lab.ordeal("cluster deploy n1 n2 n3 --system etcd").exits(0);

@@ -54,7 +54,7 @@ END
 
 #[test]
 fn a_release_works_with_dpkg_github_and_gitlab() {
-    let Some(lab) = Lab::up("release", 1) else {
+    let Some(lab) = Lab::of_root("release", 1) else {
         return;
     };
     for tool in ["curl", "jq", "python3"] {

@@ -25,7 +25,7 @@ fn repeatable_read_is_snapshot_isolation_and_no_more() {
     if !is_installed() {
         return;
     }
-    let Some(lab) = Lab::up("postgresql", 1) else {
+    let Some(lab) = Lab::of_root("postgresql", 1) else {
         return;
     };
     // Shipped playbooks need no files from the repository.

@@ -7,7 +7,7 @@ use crate::support::{Hosts, Lab, Run, assert_contains, read};
 
 #[test]
 fn a_reset_loses_only_what_was_not_synced() {
-    let Some(lab) = Lab::up("reset", 1) else {
+    let Some(lab) = Lab::of_root("reset", 1) else {
         return;
     };
     let output = lab.ordeal("run redis/reboot").exits(0);

@@ -25,7 +25,7 @@ fn the_gallery_shows_that_redis_loses_writes_unless_it_syncs_them() {
 
 #[test]
 fn a_changed_replica_is_found_although_no_client_reads_it() {
-    let Some(lab) = Lab::up("replica", 3) else {
+    let Some(lab) = Lab::of_root("replica", 3) else {
         return;
     };
     for (command, verdict, code) in [("SISMEMBER", "valid", 0), ("SADD", "invalid", 1)] {

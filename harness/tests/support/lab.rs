@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use ordeal_control::Control;
 use ordeal_control::cluster::{self, Cluster};
 
-use super::{Folder, Output, Run, has_root, ordeal, read};
+use super::{Folder, Output, Run, has_root, is_quick, ordeal, read, skip};
 
 /// A lab with a unique name.
 pub(crate) struct Lab {
@@ -32,12 +32,38 @@ impl Lab {
         }
     }
 
-    /// Starts a lab. Without root, prints that the test is skipped and returns `None`.
+    /// Starts a lab. If this user can have none, prints that the test is skipped and returns `None`.
     pub(crate) fn up(test: &str, nodes: u16) -> Option<Self> {
+        if nix::unistd::geteuid().is_root() {
+            return Self::of_root(test, nodes);
+        } else if is_quick() {
+            return None;
+        }
+        let lab = Self::new(test);
+        let mut output = lab.manage(&format!("up --nodes {nodes}")).attempt();
+        if output.code == Some(0) {
+            let probe = "/usr/sbin/iptables -S && : <>/dev/fuse";
+            output = lab
+                .manage("exec")
+                .args(["n1", "--", "sh", "-c", probe])
+                .attempt();
+        }
+        if output.code != Some(0) {
+            skip(&format!(
+                "no complete lab without root: {}",
+                output.stderr.lines().next().unwrap_or_default()
+            ));
+            return None;
+        }
+        Some(lab)
+    }
+
+    /// For a test that installs packages, or whose own process enters the lab: one with threads cannot join a user namespace.
+    pub(crate) fn of_root(test: &str, nodes: u16) -> Option<Self> {
         Self::up_with(test, nodes, &[])
     }
 
-    /// Like [`up`](Self::up), with more arguments for `ordeal lab up`.
+    /// Like [`of_root`](Self::of_root), with more arguments for `ordeal lab up`.
     pub(crate) fn up_with(test: &str, nodes: u16, more: &[&str]) -> Option<Self> {
         if !has_root() {
             return None;

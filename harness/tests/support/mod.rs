@@ -72,7 +72,7 @@ pub(crate) fn is_quick() -> bool {
     is_quick
 }
 
-/// True for root, who can start labs. Otherwise, prints that the test is skipped.
+/// True for root. Otherwise, prints that the test is skipped.
 pub(crate) fn has_root() -> bool {
     if is_quick() {
         return false;

@@ -34,7 +34,9 @@ pub(crate) fn verify(depth: Depth) -> bool {
         return false;
     }
     if !is_root {
-        println!("note: without root, the tests that start a cluster are skipped");
+        println!(
+            "note: without root, the tests that need hosts, containers, disks or packages are skipped"
+        );
     }
     let mut outcomes = lint();
     let docs = "doc --no-deps --document-private-items --workspace --features ordeal-node/bugs";

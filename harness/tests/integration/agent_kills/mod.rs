@@ -105,7 +105,7 @@ fn run(lab: &Lab, victim: &str, moment: &str, number: usize) -> bool {
 }
 
 fn survives_the_death_of(victim: &str) {
-    let Some(lab) = Lab::up(victim, 2) else {
+    let Some(lab) = Lab::of_root(victim, 2) else {
         return;
     };
     lab.folder.write("system.yaml", SYSTEM);
@@ -153,7 +153,7 @@ fn survives_the_death_of(victim: &str) {
 
 #[test]
 fn a_disk_fault_is_healed_while_another_program_fails_to_write() {
-    let Some(lab) = Lab::up("writer", 2) else {
+    let Some(lab) = Lab::of_root("writer", 2) else {
         return;
     };
     lab.folder.write("system.yaml", SYSTEM);

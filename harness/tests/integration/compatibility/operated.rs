@@ -17,7 +17,7 @@ fn a_cluster_with_a_record_is_operated_and_upgraded_with_nothing_lost() {
 
 /// The cluster has the port 7001 and the voters n1, n3 and n4. n2 was removed, and still has its data.
 fn operate(commit: &str) {
-    let Some(lab) = Lab::up("operated", 5) else {
+    let Some(lab) = Lab::of_root("operated", 5) else {
         return;
     };
     let program = built("ordeal-node");

@@ -183,7 +183,7 @@ fn playbooks_system_files_and_client_programs_work() {
         let lint = "playbook lint valid.yaml invalid.yaml campaign.yaml killed.yaml";
         fixtures::folder(commit).ordeal(lint).exits(0);
     }
-    let Some(lab) = Lab::up("own-old", 3) else {
+    let Some(lab) = Lab::of_root("own-old", 3) else {
         return;
     };
     install("python3", "python3");
