@@ -5,7 +5,7 @@ use crate::history::{History, Process, Type};
 use crate::model::Model;
 use crate::model::operation::is_transaction_of;
 use crate::model::survey::Survey;
-use crate::models::{ALL, register, set_full};
+use crate::models::{ALL, kv, register, set_full};
 use crate::report::Report;
 use crate::transactions::NamedLevel;
 
@@ -72,6 +72,7 @@ pub(crate) fn choose(
     match fitting.copied().collect::<Vec<&Model>>()[..] {
         [only] => Ok(*only),
         // The other operations are reported as not understood.
+        [] if writes_registers && known(&kv::MODEL) > known(&register::MODEL) => Ok(kv::MODEL),
         [] if writes_registers && !is_of_transactions(history) => Ok(register::MODEL),
         [] => {
             let used = spellings.iter().zip(is_used).filter(|it| it.1);
@@ -102,7 +103,12 @@ pub(crate) fn choose(
 pub(crate) fn noted(mut report: Report) -> Report {
     if report.model != register::MODEL.name {
         let name = &report.model;
-        let note = format!("chose the model {name}, the only one that understands the history");
+        let why = if report.not_understood.is_empty() {
+            "the only one that understands the history"
+        } else {
+            "which understands the most operations"
+        };
+        let note = format!("chose the model {name}, {why}");
         report.notes.push(note);
     }
     report

@@ -253,8 +253,15 @@ impl Agreement {
     /// False if the history is certainly invalid with the field in its keys, or if the field is a version: it is
     /// new in each write of a key.
     fn allows_key(&self, has_keys: bool) -> bool {
-        let writes: usize = self.writes.values().sum();
-        let is_version = has_keys && self.writes.len() >= ENOUGH && self.objects.len() == writes;
+        // A write that fails gets no version.
+        let writes: usize = self
+            .writes
+            .iter()
+            .filter(|it| !it.0.is_null())
+            .map(|it| it.1)
+            .sum();
+        let objects = self.objects.iter().filter(|it| !it.1.is_null()).count();
+        let is_version = has_keys && self.writes.len() >= ENOUGH && objects == writes;
         self.different == 0 && !is_version
     }
 

@@ -155,3 +155,65 @@ fn operations_of_different_models_are_asked_for_as_the_file_spells_them() {
         "{draft}"
     );
 }
+
+#[test]
+fn a_flag_that_is_left_out_when_it_is_false_is_a_question() {
+    let sound = "op,value,old,start,end,swap\nwrite,5,,1,2,\ncas,6,5,3,4,done\ncas,7,5,5,6,\nread,6,,7,8,\n";
+    let broken = sound.replace("cas,7,5", "cas,7,6");
+    for role in ["outcome", "output"] {
+        let mut mapping = json!({"fields": {"swap": role}, "outcomes": {"swap": {"done": "ok"}}});
+        assert_eq!(
+            [sound, &broken].map(|it| verdict(it, &mapping)),
+            [Unknown; 2],
+            "{role}"
+        );
+        mapping["outcomes"]["swap of cas"] = json!({"null": "mismatch"});
+        assert_eq!(
+            [sound, &broken].map(|it| verdict(it, &mapping)),
+            [Valid, Invalid],
+            "{role}"
+        );
+    }
+}
+
+#[test]
+fn a_field_that_only_some_writes_have_may_be_their_condition() {
+    let plain = "write,2,3,4,200,\nwrite,3,5,6,200,\nwrite,4,7,8,200,\nwrite,5,9,10,200,\nread,5,11,12,200,\n";
+    let sound = format!("op,value,start,end,status,mode\nwrite,1,1,2,200,NX\n{plain}");
+    let [broken, other] = ["NX", "XX"].map(|mode| format!("{sound}write,6,13,14,200,{mode}\n"));
+    for (mapping, expected) in [
+        (json!({}), [Unknown; 3]),
+        (
+            json!({"operations": {"write with mode=NX": "put if absent"}}),
+            [Valid, Invalid, Unknown],
+        ),
+        (json!({"fields": {"mode": "ignore"}}), [Valid; 3]),
+    ] {
+        assert_eq!(
+            [&sound, &broken, &other].map(|it| verdict(it, &mapping)),
+            expected,
+            "{mapping}"
+        );
+    }
+    let refused = format!("op,value,start,end,status,mode\nwrite,1,1,2,412,\n{plain}");
+    for (meaning, expected) in [("mismatch", Unknown), ("fail", Valid)] {
+        assert_eq!(
+            verdict(&refused, &json!({"outcomes": {"status": {"412": meaning}}})),
+            expected
+        );
+    }
+}
+
+#[test]
+fn a_cas_that_expects_versions_proves_no_violation() {
+    for ([a, b, c], expected) in [
+        ([1, 2, 3], Unknown),
+        ([10, 11, 12], Valid),
+        ([10, 11, 3], Invalid),
+    ] {
+        let log = format!(
+            "op,value,old,start,end\nwrite,10,,1,2\ncas,11,{a},3,4\ncas,12,{b},5,6\ncas,13,{c},7,8\nread,13,,9,10\n"
+        );
+        assert_eq!(verdict(&log, &json!({})), expected);
+    }
+}

@@ -6,7 +6,7 @@ use super::cell::Cell;
 use super::endings::Answer;
 use super::layout::{Cells, Layout, Record};
 use super::names::{Kind, Role, Word};
-use super::statements::{Field, Meaning};
+use super::statements::{Field, Meaning, WITH};
 use crate::history::question::{ADVICE, Outcomes};
 use crate::history::steps::{as_invoked, is_transaction};
 use crate::history::{Type, Unexpected, ValueId, Values};
@@ -43,9 +43,14 @@ pub(super) fn argument(
         return Ok(values.intern(&json!(pair.map(Cell::value))));
     }
     if !old.is_zero() || !(new.is_zero() || given.is_null()) {
+        let role = if old.is_zero() { Role::New } else { Role::Old };
+        let (f, field) = (
+            record[Role::F].name(),
+            layout.field(role).unwrap_or_default(),
+        );
         let found = format!(
-            "{} in another operation; rename that with --map, use --field ignore=NAME, or {ADVICE}",
-            old.or(new).value()
+            "{} in another operation; use --map '{f}{WITH}{field}=cas' or --field ignore={field}, or {ADVICE}",
+            record[role].value()
         );
         return Err(Unexpected::new(
             "an old and a new value only in a cas",

@@ -46,6 +46,7 @@ const OPERATIONS: &str = "
 # The model's name for each operation, as in `fetch: read`. A register has read, write, cas and delete;
 # `ordeal help check` lists the other models.
 # `add: put if absent` is for a write that only succeeds if there is no value.
+# `set with etag: cas` holds for the records that have this field, and `set with mode=NX` for one of its values.
 operations:
 ";
 
@@ -111,10 +112,8 @@ pub(in crate::history) fn draft(
             .iter()
             .find(|it| Some(it.1) == meaning.and(*role))
             .map(|it| it.0);
-        let may_name_operations = role.is_none()
-            && !has_operations
-            && values.len() <= SHOWN_MAX
-            && values.iter().all(|it| is_word(&it.0));
+        let may_name_operations =
+            role.is_none() && !has_operations && are_operations(&values, survey.len());
         if role == Some(Role::F) || may_name_operations {
             let all = values.iter().map(|it| name(it.0.clone()));
             for f in unclear(all.collect()).into_iter().take(VALUES_MAX) {
@@ -260,10 +259,14 @@ fn contradicts(role: &str, values: &[(Value, Uses)]) -> bool {
         || (role == Role::Ok.name() && values.len() > SHOWN_MAX)
 }
 
-fn is_word(value: &Value) -> bool {
-    value
-        .as_str()
-        .is_some_and(|it| !it.contains(|it: char| it.is_ascii_digit() || it == ' '))
+/// True if every operation has one of a few words, which differ in more than their numbers. It may have two records.
+fn are_operations(values: &[(Value, Uses)], records: usize) -> bool {
+    let words = values
+        .iter()
+        .filter_map(|it| it.0.as_str().filter(|it| !it.contains(' ')));
+    (2..=SHOWN_MAX).contains(&values.len())
+        && 2 * values.iter().map(|it| it.1.count).sum::<usize>() >= records
+        && words.map(without_numbers).collect::<HashSet<_>>().len() == values.len()
 }
 
 /// The values of a field that could be codes or messages.

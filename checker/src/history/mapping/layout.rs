@@ -117,6 +117,8 @@ pub(super) struct Layout {
     pub(super) key_parts: Vec<Field>,
     /// The number of fields for which the mapping has placeholders.
     placeholders: usize,
+    /// True if the mapping has [`Mapping::variants`].
+    pub(super) has_variants: bool,
     /// True if some field has no role.
     pub(super) has_unknown: bool,
     /// True if a record is a whole operation, and false if it is an invocation or a completion.
@@ -139,6 +141,7 @@ impl Layout {
                     entries.iter().any(|it| mapping.is_placeholder(field, it.1))
                 })
                 .count(),
+            has_variants: mapping.variants().next().is_some(),
             mapping: mapping.clone(),
             ..Layout::default()
         }
@@ -325,7 +328,9 @@ impl Layout {
             .mapping
             .role(name)
             .or(usual.filter(|it| !is_taken(*it)));
+        let names_variant = self.mapping.variants().any(|it| it.1 == name);
         role.or(has_outcomes.then_some(Role::Outcome))
+            .or(names_variant.then_some(Role::Ignore))
     }
 
     /// Gives the new fields of a record their roles.

@@ -7,10 +7,11 @@
 //! Outcomes are judged at the end: [`endings`] collects them, [`signals`] reads their values, and [`outcomes`]
 //! decides. Whatever allows several outcomes becomes a [question](super::question), and so do the [`suspects`]
 //! among the unknown fields and the [odd answers](mod@odd_answers). The user answers questions with
-//! [`statements`], starting from a [draft](mod@draft).
+//! [`statements`], starting from a [draft](mod@draft). Unknown [`conditions`] of writes prevent any verdict.
 
 mod cell;
 mod clients;
+mod conditions;
 mod contents;
 mod draft;
 mod endings;
@@ -38,9 +39,9 @@ pub(super) use clients::note_on_names;
 pub(super) use draft::draft;
 use endings::{Endings, Shape};
 use layout::{Cells, Layout, Record};
+use names::Role;
 pub(super) use names::has_other_completions;
 pub(crate) use names::{Kind, is_one_of};
-use names::{Role, is_write};
 pub(crate) use odd_answers::{odd_answers, odd_answers_besides, written_value};
 pub use statements::Mapping;
 pub(super) use statements::Mode;
@@ -251,7 +252,20 @@ impl Mapper {
         let (name, key) = (&record[Role::F], &record[Role::Key]);
         let f = match invocation {
             Some(row) if name.is_zero() => history.function_of(row) as u16,
-            _ if !name.is_null() => self.function(history, &name.name())?,
+            Some(row)
+                if self.layout.has_variants
+                    && statements::base_name(history.row(row).f) == name.name() =>
+            {
+                history.function_of(row) as u16
+            }
+            _ if !name.is_null() => {
+                let name = name.name();
+                let variant = self
+                    .layout
+                    .has_variants
+                    .then(|| self.layout.variant_name(&name, cells));
+                self.function(history, variant.flatten().as_deref().unwrap_or(&name))?
+            }
             _ if is_transaction(&record[Role::Input].or(&record[Role::Value]).value()) => {
                 self.function(history, "txn")?
             }
@@ -404,46 +418,7 @@ impl Mapper {
         }
         open.retain(|it| history.process_column()[it.0 as usize] != Process::NEMESIS);
         history.set_open_rows(open);
-        if decisions.iter().any(|it| it.lacks_value) {
-            let rows = self
-                .endings
-                .rows
-                .iter()
-                .filter(|it| decisions[it.1 as usize].lacks_value);
-            self.settle_lacking(history, rows.map(|it| it.0))?;
-        }
-        Ok(())
-    }
-
-    /// Turns the writes that have found no value into reads. No model has a write that needs a value.
-    fn settle_lacking(
-        &self,
-        history: &mut History,
-        completions: impl Iterator<Item = u32>,
-    ) -> Result<(), Unexpected> {
-        let read = match self.kinds.iter().position(|it| *it == Kind::Read) {
-            Some(number) => number as u16,
-            None => history.try_function("get")?,
-        };
-        let mut others = std::collections::BTreeSet::new();
-        for row in completions {
-            let f = history.row(row as usize).f;
-            if is_write(self.layout.mapping.renamed(f)) {
-                history
-                    .set_read_of_null([self.clients.invocation(row) as usize, row as usize], read);
-            } else {
-                others.insert(f.to_owned());
-            }
-        }
-        if others.is_empty() {
-            history.note("a write that found no value is shown as a read of null".into());
-        }
-        for f in others {
-            history.add_unread(format!(
-                "`absent` for the operation {f:?} (with `fail`, it shows nothing)"
-            ));
-        }
-        Ok(())
+        self.settle_conditions(history, &decisions)
     }
 
     /// Completes the history, and puts it in order if the times are known.

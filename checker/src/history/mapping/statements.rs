@@ -16,6 +16,9 @@ pub(super) const OPEN: &str = "OPEN";
 /// Stands for a `cas` that expects no value, and whose record has only the new one. The spaces keep it apart from users' names.
 pub(super) const PUT_IF_ABSENT: &str = "put if absent";
 
+/// Joins an operation and a field in the name of a [variant](Mapping::variants).
+pub(super) const WITH: &str = " with ";
+
 /// The most entries in one section of a mapping file, which are searched linearly.
 const ENTRIES_MAX: usize = 1 << 10;
 
@@ -132,11 +135,18 @@ impl Mapping {
         entry.map_or(operation, |it| &it.1)
     }
 
+    /// The operations that have another name if their record has a field, each with that field.
+    pub(super) fn variants(&self) -> impl Iterator<Item = (&str, &str)> {
+        let names = self.renames.iter().filter_map(|it| it.0.split_once(WITH));
+        names.map(|(operation, rest)| (operation, rest.split_once('=').map_or(rest, |it| it.0)))
+    }
+
     /// True if even ops in Jepsen's form go through the mapping.
     pub(in crate::history) fn has_fields(&self) -> bool {
         !self.fields.is_empty()
             || !self.outcomes.is_empty()
             || !self.insertions.is_empty()
+            || self.variants().next().is_some()
             || self.mode != Mode::Detect
     }
 
@@ -188,15 +198,13 @@ impl Mapping {
         operation: &str,
         value: &Cell,
     ) -> Option<&(String, Meaning)> {
-        let is_own = |name: &str| {
-            name.strip_prefix(field)
-                .and_then(|it| it.strip_prefix(" of "))
-                == Some(operation)
-        };
-        self.entry(
-            &self.outcomes.iter().find(|it| is_own(&it.0))?.0,
-            &value.name(),
-        )
+        let sections = self.outcomes.iter();
+        let own = sections
+            .filter_map(|it| Some((&it.0, it.0.strip_prefix(field)?.strip_prefix(" of ")?)));
+        own.clone().next()?;
+        [operation, base_name(operation), self.renamed(operation)]
+            .into_iter()
+            .find_map(|name| self.entry(own.clone().find(|it| it.1 == name)?.0, &value.name()))
     }
 
     /// True if it names a part of a field, such as `args.0`.
@@ -227,6 +235,11 @@ impl Mapping {
             patterns.max_by_key(|it| it.0.len())
         })
     }
+}
+
+/// The operation of a [variant](Mapping::variants), as the file names it.
+pub(super) fn base_name(operation: &str) -> &str {
+    operation.split_once(WITH).map_or(operation, |it| it.0)
 }
 
 /// The name under `outcomes` for what a field means in one operation.

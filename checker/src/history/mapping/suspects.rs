@@ -23,10 +23,10 @@ const OUTCOME_WORDS: &str = "err error errors errno fail failed failure status s
 const SUCCESSES_MAX: usize = 4;
 
 /// So many operations hardly share a value by chance.
-const PROOFS_MIN: usize = 4;
+pub(super) const PROOFS_MIN: usize = 4;
 
 /// So many operations are enough to clear most harmless fields.
-const SAMPLE: usize = 2_000;
+pub(super) const SAMPLE: usize = 2_000;
 
 #[derive(Clone, Copy)]
 pub(super) struct Completion {

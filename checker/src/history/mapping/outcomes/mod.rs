@@ -1,5 +1,7 @@
 //! Gives each operation its outcome, or an open question if its record allows several.
 
+mod omissions;
+
 use hashbrown::HashSet;
 use serde_json::Value;
 use smallvec::SmallVec;
@@ -9,7 +11,7 @@ use super::endings::{Answer, Ending, Endings, Shape};
 use super::layout::Layout;
 use super::names::{Kind, Role, is_one_of};
 use super::signals::{Signal, Source};
-use super::statements::{Meaning, scoped};
+use super::statements::scoped;
 use crate::history::question::{Outcomes, Question};
 use crate::history::{History, Type, Unexpected, ValueId};
 
@@ -42,8 +44,8 @@ pub(super) struct Decision {
     error: Option<ValueId>,
     question: Option<u32>,
     pub(super) basis: Basis,
-    /// The operation needs a value, and has found none.
-    pub(super) lacks_value: bool,
+    /// `absent` or `mismatch`, if the operation has no condition that would explain it.
+    pub(super) refusal: Option<Outcomes>,
 }
 
 /// How the whole file uses its fields.
@@ -300,81 +302,6 @@ impl<'a> Usage<'a> {
         Some(flag)
     }
 
-    /// A field that is empty in a record without any trouble, where that may have a meaning.
-    fn omission<'v>(&self, shape: Shape, signals: &[Signal<'v>]) -> Option<Signal<'v>> {
-        let kind = self.kind(shape);
-        let is_proven = self.has_read(shape) || signals.iter().any(Signal::affirms);
-        // Python's `TimeoutError` has no text.
-        let is_empty_error =
-            |it: &&Signal| *it.value == "" && !it.is_stated() && !self.fillers.contains(&it.field);
-        if let Some(error) = signals
-            .iter()
-            .find(is_empty_error)
-            .filter(|_| self.has_null_error && !is_proven)
-        {
-            return Some(Signal {
-                outcomes: Outcomes::OK | Outcomes::UNKNOWN,
-                ..*error
-            });
-        }
-        let mut fields = self.layout.roles.iter().enumerate();
-        fields.find_map(|(field, &role)| {
-            let role = role.filter(|_| signals.iter().all(|it| it.field != field))?;
-            let is_usual = self.affirmed.contains(&(shape.f, field));
-            let is_usual_for_writes = || {
-                let mut users = self.affirmed.iter().filter(|it| it.1 == field);
-                kind != Kind::Read && users.any(|it| self.kinds[usize::from(it.0)] == Kind::Other)
-            };
-            let outcomes = match role {
-                Role::Ok | Role::Status if !is_proven && (is_usual || is_usual_for_writes()) => {
-                    Outcomes::ANY
-                }
-                Role::Ok | Role::Applied if is_usual && kind.is_conditional() => Outcomes::ANY,
-                Role::Applied if is_usual && kind != Kind::Read => Outcomes::ANY,
-                Role::Found
-                    if is_usual
-                        && matches!(kind, Kind::Read | Kind::Delete)
-                        && !self.has_read(shape) =>
-                {
-                    let is_plain = kind == Kind::Read && shape.answer == Answer::Null;
-                    if is_plain {
-                        Outcomes::OK
-                    } else {
-                        Outcomes::OK | Outcomes::ABSENT
-                    }
-                }
-                Role::Output if self.has_read(shape) && !self.has_output.contains(&true) => {
-                    Outcomes::OK | Outcomes::ABSENT
-                }
-                // These only count if the mapping gives them a meaning.
-                Role::Output | Role::Value
-                    if kind == Kind::Read && shape.answer == Answer::Null =>
-                {
-                    Outcomes::OK
-                }
-                Role::Outcome if !self.has_read(shape) && (is_usual || kind != Kind::Read) => {
-                    Outcomes::OK
-                }
-                _ => return None,
-            };
-            let stated = [Cell::Null, Cell::Text("")]
-                .iter()
-                .find_map(|it| self.layout.entry(field, it));
-            let (outcomes, source) = match stated {
-                Some((_, Meaning::Outcome(outcome))) => (*outcome, Source::Stated),
-                _ => (outcomes, Source::Usual),
-            };
-            let signal = Signal {
-                field,
-                role,
-                value: &Value::Null,
-                outcomes,
-                source,
-            };
-            (!signal.is_ok()).then_some(signal)
-        })
-    }
-
     /// A value such as a count of rows means something else in each operation. If its meaning does not fit this one, returns
     /// the name under which the mapping can say more, and the possible outcomes.
     fn misfit(
@@ -384,6 +311,13 @@ impl<'a> Usage<'a> {
         signal: &Signal,
     ) -> Option<(String, Outcomes)> {
         let outcomes = match (signal.outcomes, self.kind(shape)) {
+            // Other operations leave such a field empty too.
+            (Outcomes::ANY, _)
+                if signal.value.is_null()
+                    && matches!(signal.role, Role::Outcome | Role::Output) =>
+            {
+                Outcomes::ANY
+            }
             // A write's 404 may be about its key, or about its table.
             (Outcomes::ABSENT, Kind::Other)
                 if matches!(
@@ -437,8 +371,9 @@ impl<'a> Usage<'a> {
         let trouble = self.trouble(shape, &signals);
         let condition = self.condition(shape, &signals);
         let refusal = condition.filter(|it| !it.is_ok());
+        let operation = &history.functions()[usize::from(shape.f)];
         let omission = || {
-            self.omission(shape, &signals)
+            self.omission(shape, operation, &signals)
                 .filter(|it| type_.is_none() || it.is_stated())
         };
         let decisive = trouble.or(refusal).or_else(omission);
@@ -553,7 +488,7 @@ impl<'a> Usage<'a> {
             error,
             question: None,
             basis: Basis::Settled,
-            lacks_value: outcome == Outcomes::ABSENT && kind == Kind::Other && !is_answer,
+            refusal: (is_refused && kind == Kind::Other && !is_answer).then_some(outcome),
         }
     }
 

@@ -1,0 +1,178 @@
+//! Writes with a condition that the model does not know. To ignore it could hide a violation, or invent one.
+
+use std::collections::BTreeSet;
+
+use hashbrown::HashSet;
+
+use super::Mapper;
+use super::cell::Cell;
+use super::layout::{Cells, Layout};
+use super::names::{Kind, Role, is_write};
+use super::outcomes::Decision;
+use super::statements::{PUT_IF_ABSENT, WITH};
+use super::suspects::{PROOFS_MIN, SAMPLE, is_explained};
+use crate::history::question::Outcomes;
+use crate::history::{History, Type, Unexpected, ValueId};
+
+impl Layout {
+    /// `set with mode` or `set with mode=NX`, if the mapping tells such operations apart and the record has that field.
+    pub(super) fn variant_name(&self, operation: &str, cells: &Cells) -> Option<String> {
+        let mut own = self.mapping.variants().filter(|it| it.0 == operation);
+        own.find_map(|(_, field)| {
+            let (_, cell) = cells.iter().find(|it| self.names[it.0] == field)?;
+            let any = format!("{operation}{WITH}{field}");
+            let exact = format!("{any}={}", cell.name());
+            let is_named = |name: &str| self.mapping.renamed(name) != name;
+            let is_set = !matches!(cell, Cell::Null | Cell::Text("") | Cell::Boolean(false));
+            if is_named(&exact) {
+                return Some(exact);
+            }
+            is_set.then(|| if is_named(&any) { any } else { exact })
+        })
+    }
+}
+
+impl Mapper {
+    pub(super) fn settle_conditions(
+        &self,
+        history: &mut History,
+        decisions: &[Decision],
+    ) -> Result<(), Unexpected> {
+        if history.origin().is_free_form {
+            for what in self
+                .options(history)
+                .into_iter()
+                .chain(self.versions(history))
+            {
+                history.add_unread(what);
+            }
+        }
+        if decisions.iter().any(|it| it.refusal.is_some()) {
+            self.settle_refusals(history, decisions)?;
+        }
+        Ok(())
+    }
+
+    fn is_write(&self, operation: &str) -> bool {
+        is_write(self.layout.mapping.renamed(operation))
+    }
+
+    /// The invocation of each operation, and whether it has succeeded.
+    fn invocations(&self, history: &History) -> impl Iterator<Item = (usize, bool)> {
+        let refused = history.values().find(&false.into());
+        self.endings.rows.iter().map(move |&(row, _)| {
+            let op = history.row(row as usize);
+            (
+                self.clients.invocation(row) as usize,
+                op.type_ == Type::Ok && Some(op.value) != refused,
+            )
+        })
+    }
+
+    /// The unknown fields that some successful writes have and others lack, and that no read has, such as `ttl` or `If-Match`.
+    fn options(&self, history: &History) -> Vec<String> {
+        let option = |field: &str| {
+            let column = history.ignored_column(field);
+            let mut counts = vec![[0; 2]; self.kinds.len()];
+            for (row, is_ok) in self.invocations(history) {
+                let (f, is_set) = (
+                    history.function_of(row),
+                    !history.values().is_zero(column[row]),
+                );
+                if is_set && self.kinds[f] == Kind::Read {
+                    return None;
+                }
+                counts[f][usize::from(is_set)] += usize::from(is_ok);
+            }
+            let mut operations = history.functions().iter().zip(counts);
+            let (f, _) = operations
+                .find(|(f, [unset, set])| self.is_write(f) && *unset >= PROOFS_MIN && *set > 0)?;
+            Some(format!(
+                "the field {field:?}, which only some {f:?} have (in a mapping, write `{f}{WITH}{field}: {PUT_IF_ABSENT}` or `cas` \
+                 under `operations`, or `{field}: ignore` under `fields`),"
+            ))
+        };
+        let asked: HashSet<&str> = history
+            .open_rows()
+            .filter(|it| it.1.outcomes.intersects(Outcomes::NO_EFFECT))
+            .map(|it| &*it.1.field)
+            .collect();
+        history
+            .ignored_fields()
+            .filter(|it| !is_explained(it) && !asked.contains(it))
+            .filter_map(option)
+            .collect()
+    }
+
+    /// The field for what a `cas` expects, if it seems to have versions or digests in place of values.
+    fn versions(&self, history: &History) -> Option<String> {
+        let field = self.layout.field(Role::Old)?;
+        let mut functions = history.functions().iter().zip(&self.kinds);
+        let only_replaces = functions.all(|(f, kind)| *kind != Kind::Other || self.is_write(f));
+        let are_mostly_unwritten = |count: usize| {
+            let (mut written, mut expected) = (HashSet::new(), HashSet::new());
+            for (row, is_ok) in self.invocations(history).take(count) {
+                let (op, kind) = (history.row(row), self.kinds[history.function_of(row)]);
+                match history
+                    .values()
+                    .pair(op.value)
+                    .filter(|_| kind == Kind::Cas)
+                {
+                    Some([old, new]) => {
+                        written.insert((op.key, new));
+                        expected.extend(is_ok.then_some((op.key, old)));
+                    }
+                    None => drop(written.insert((op.key, history.values().value(op.value)))),
+                }
+            }
+            expected.retain(|it| !it.1.is_null());
+            let unwritten: Vec<ValueId> = expected.difference(&written).map(|it| it.0).collect();
+            // Each key may have an initial value.
+            unwritten.len() > unwritten.iter().collect::<HashSet<_>>().len() + 1
+                && 4 * unwritten.len() > 3 * expected.len()
+        };
+        (only_replaces && are_mostly_unwritten(SAMPLE) && are_mostly_unwritten(usize::MAX))
+            .then(|| format!("the field {field:?}, whose values nobody wrote (a cas needs the value that it expects, not its version),"))
+    }
+
+    /// Turns the writes that have found no value into reads: no model has a write that needs a value.
+    fn settle_refusals(
+        &self,
+        history: &mut History,
+        decisions: &[Decision],
+    ) -> Result<(), Unexpected> {
+        let (mut unexplained, mut has_reads) = (BTreeSet::new(), false);
+        for &(row, ending) in &self.endings.rows {
+            let Some(refusal) = decisions[ending as usize].refusal else {
+                continue;
+            };
+            let f = history.row(row as usize).f;
+            match (refusal, self.is_write(f)) {
+                (Outcomes::ABSENT, true) => {
+                    let read = match self.kinds.iter().position(|it| *it == Kind::Read) {
+                        Some(number) => number as u16,
+                        None => history.try_function("read")?,
+                    };
+                    history.set_read_of_null(
+                        [self.clients.invocation(row) as usize, row as usize],
+                        read,
+                    );
+                    has_reads = true;
+                }
+                // Such as the conflict of a transaction.
+                (Outcomes::MISMATCH, false) => {}
+                _ => drop(unexplained.insert((refusal.names()[0], f.to_owned()))),
+            }
+        }
+        if has_reads {
+            history.note("a write that found no value is shown as a read of null".into());
+        }
+        for (refusal, f) in unexplained {
+            history.add_unread(format!(
+                "`{refusal}` for {f:?}, which has no condition (in a mapping, name it `cas` or `{PUT_IF_ABSENT}`, or write `fail` to \
+                 leave the condition unchecked),"
+            ));
+        }
+        Ok(())
+    }
+}
