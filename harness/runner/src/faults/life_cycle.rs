@@ -309,7 +309,7 @@ impl<'a> LifeCycle<'a> {
             return self.keep_order(true).await;
         }
         let (began, began_at) = (Instant::now(), shared.board.borrow().clock());
-        // A partition lasts until its rules are gone. Removing them takes at least as long as adding them: seconds on slow hosts.
+        // A partition lasts until its rules are gone. Removing them takes about as long as adding them.
         let lead = match self.turn.entry.fault {
             Fault::Partition(_) => installed.took.min(lasts / 2),
             _ => Duration::ZERO,
