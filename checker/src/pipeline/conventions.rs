@@ -32,12 +32,12 @@ pub(super) fn apply<'a>(model: &Model, history: &'a History) -> (Cow<'a, History
     super::booleans::fail_refused(model, &mut history);
     let operations = model.operations_of(&history);
     fill_in_counters(model, &mut history, &operations);
-    if !has_blanks(&history, &operations) {
+    if !has_blanks(&history, &operations) && !has_open_cas(&history) {
         return (history, None);
     }
     // Keys in other parts of the history may have late arguments.
     let mut has_late_arguments = history.extent == Extent::SomeKeys;
-    let mut unknown_argument = None;
+    let (mut unknown_argument, mut writes_null) = (None, false);
     for &call in history.calls().unwrap_or_default().iter() {
         let row = call.invoke as usize;
         let key = history.row(call.completion().unwrap_or(row)).key;
@@ -47,19 +47,38 @@ pub(super) fn apply<'a>(model: &Model, history: &'a History) -> (Cow<'a, History
         let Some(operation) = operations[history.function_of(row)].filter(|it| it.is_late) else {
             continue;
         };
+        let lacks_argument = |history: &History| {
+            let op = history.row(row);
+            op.value.is_null() || (op.f == "cas" && history.values().value(op.value)[1].is_null())
+        };
         match call.outcome(&history) {
-            Outcome::Ok => has_late_arguments |= fill_in(&mut history, operation, call),
-            Outcome::Info => {
-                let op = history.row(row);
-                let argument = history.values().value(op.value);
-                if argument.is_null() || (op.f == "cas" && argument[1].is_null()) {
-                    unknown_argument.get_or_insert(call.invoke);
-                }
+            Outcome::Ok => {
+                has_late_arguments |= fill_in(&mut history, operation, call);
+                writes_null =
+                    writes_null || (history.origin().is_free_form && lacks_argument(&history));
             }
-            Outcome::Fail => {}
+            Outcome::Info if lacks_argument(&history) => {
+                _ = unknown_argument.get_or_insert(call.invoke)
+            }
+            Outcome::Info | Outcome::Fail => {}
         }
     }
-    (history, unknown_argument.filter(|_| has_late_arguments))
+    // A row may take its value from the answer, and then has none after a timeout.
+    let may_be_unrecorded = has_late_arguments || (history.origin().is_free_form && !writes_null);
+    (history, unknown_argument.filter(|_| may_be_unrecorded))
+}
+
+/// True if a row has a `cas` of unknown outcome without a new value.
+fn has_open_cas(history: &History) -> bool {
+    let cas = history.functions().iter().position(|f| f == "cas");
+    cas.filter(|_| history.origin().is_free_form)
+        .is_some_and(|cas| {
+            let mut ops = history.tag_column().iter().zip(history.value_column());
+            ops.any(|(tag, value)| {
+                usize::from(*tag) == cas << 2 | Type::Info as usize
+                    && history.values().json(*value).ends_with(",null]")
+            })
+        })
 }
 
 pub(super) fn reads_a_counter(model: &Model, operation: &Operation) -> bool {

@@ -52,7 +52,8 @@ pub(super) fn closest_model(operations: &[String]) -> (&'static Model, Vec<Strin
 /// None if one model has all these operations. Otherwise those that are not a key-value store's, which most logs are about.
 pub(crate) fn unclear_operations(mut operations: Vec<String>) -> Vec<String> {
     let is_clear = closest_model(&operations).1.is_empty();
-    operations.retain(|f| !is_clear && !has_operation(&kv::MODEL, f));
+    // Many tests say `swap` for a `cas`.
+    operations.retain(|f| !is_clear && (!has_operation(&kv::MODEL, f) || is_one_of(f, "swap")));
     operations
 }
 

@@ -4,7 +4,7 @@ use hashbrown::HashSet;
 
 use super::key_field::POSSIBLE_KEYS;
 use super::questions::QUESTIONS;
-use crate::history::mapping::{Kind, is_explained};
+use crate::history::mapping::{Kind, is_explained, written_value};
 use crate::history::question::{ADVICE, quoted};
 use crate::history::{History, Process, Type, ValueId, name};
 use crate::model::Model;
@@ -99,6 +99,51 @@ pub(super) fn doubt(
         (verdict == Verdict::Unknown || check(&other).verdict != verdict)
             .then(|| reason(differing, "the answers"))
     })
+}
+
+/// The reason to doubt a violation if none of many reads has returned a value that was written.
+pub(super) fn unrelated_answers(history: &History, report: &Report) -> Option<String> {
+    const READS_MIN: usize = 8;
+    let origin = history.origin();
+    let appends = history.functions().iter().any(|f| f.ends_with("append"));
+    if report.verdict != Verdict::Invalid
+        || !origin.is_free_form
+        || !matches!(&*report.model, "register" | "kv")
+        || appends
+    {
+        return None;
+    }
+    let kinds: Vec<Kind> = history.functions().iter().map(|f| Kind::of(f)).collect();
+    let (mut written, mut reads) = (HashSet::new(), Vec::new());
+    let text = |value| name(history.values().value(value));
+    for (row, op) in history.rows().enumerate() {
+        match (op.type_, kinds[history.function_of(row)]) {
+            (Type::Ok, Kind::Read) if !op.value.is_null() && written.contains(&text(op.value)) => {
+                return None;
+            }
+            (Type::Ok, Kind::Read) => reads.push((row, op.value)),
+            (Type::Invoke, kind) if kind != Kind::Read => {
+                _ = written.insert(text(written_value(history, kind, op.value)))
+            }
+            _ => {}
+        }
+    }
+    let has = |role| origin.fields.iter().any(|it| it.1 == Some(role));
+    // A system can lose everything, so answers of null only count if the real ones may be in another field.
+    if has("output") || (has("value") && !has("outcome")) {
+        reads.retain(|it| !it.1.is_null());
+    }
+    let &(row, answer) = reads
+        .iter()
+        .min_by_key(|it| it.1.is_null())
+        .filter(|_| reads.len() >= READS_MIN)?;
+    Some(format!(
+        "none of {} reads has returned a written value, but for example {} ({}); a mapping names the field with the answers as \
+         `output`, and a text around them as in `\"Some(*)\": value`",
+        reads.len(),
+        history.values().json(answer),
+        history.place(row)
+    ))
 }
 
 fn reason(history: &History, field: &str, (row, value): (usize, ValueId), what: &str) -> String {

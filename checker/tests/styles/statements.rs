@@ -217,3 +217,83 @@ fn a_cas_that_expects_versions_proves_no_violation() {
         assert_eq!(verdict(&log, &json!({})), expected);
     }
 }
+
+#[test]
+fn a_version_stands_for_its_value() {
+    let sound = "op,value,old,start,end,tag,status\nwrite,10,,1,2,a,ok\ncas,11,a,3,4,b,ok\ncas,12,a,5,6,,mismatch\nread,11,,7,8,b,ok\n";
+    for (last, expected) in [
+        ("cas,13,b,9,10,c,ok", Valid),
+        ("cas,13,z,9,10,,mismatch", Valid),
+        ("cas,13,a,9,10,c,ok", Invalid),
+        ("cas,13,b,9,10,,mismatch", Invalid),
+        ("cas,13,z,9,10,c,ok", Unknown),
+        ("cas,13,b,9,10,a,ok", Unknown),
+        ("cas,10,b,9,10,c,ok", Unknown),
+        ("write,11,,9,10,,timeout\ncas,13,b,11,12,,mismatch", Unknown),
+    ] {
+        assert_eq!(
+            verdict(
+                &format!("{sound}{last}\n"),
+                &json!({"fields": {"tag": "version"}})
+            ),
+            expected,
+            "{last}"
+        );
+    }
+}
+
+#[test]
+fn a_value_can_be_within_a_text_or_deep_in_an_object() {
+    let log = |reply: fn(u64) -> Value, last| {
+        let records = (1..=9).flat_map(|it| [
+            json!({"op": "write", "arg": it, "start": 4 * it, "end": 4 * it + 1}),
+            json!({"op": "read", "reply": reply(it.min(last)), "start": 4 * it + 2, "end": 4 * it + 3}),
+        ]);
+        records.map(|it| it.to_string() + "\n").collect::<String>()
+    };
+    let texts = [9, 8].map(|last| log(|it| format!("Some({it})").into(), last));
+    let objects = [9, 8].map(|last| log(|it| json!({"rows": [{"n": it}]}), last));
+    for (logs, mapping, expected) in [
+        (
+            &texts,
+            json!({"outcomes": {"reply": {"Some(*)": "ok"}}}),
+            [Unknown; 2],
+        ),
+        (
+            &texts,
+            json!({"fields": {"reply": "outcome"}, "outcomes": {"reply": {"Some(*)": "ok"}}}),
+            [Unknown; 2],
+        ),
+        (
+            &texts,
+            json!({"outcomes": {"reply": {"Some(*)": "value"}}}),
+            [Valid, Invalid],
+        ),
+        (
+            &objects,
+            json!({"fields": {"reply.rows.0.n": "output"}}),
+            [Valid, Invalid],
+        ),
+    ] {
+        assert_eq!(
+            logs.each_ref().map(|it| verdict(it, &mapping)),
+            expected,
+            "{mapping}"
+        );
+    }
+}
+
+#[test]
+fn a_timed_out_write_without_a_value_may_have_written_any() {
+    for (value, expected) in [
+        ("write,,", Unknown),
+        ("cas,,5", Unknown),
+        ("write,7,", Valid),
+        ("write,6,", Invalid),
+    ] {
+        let log = format!(
+            "op,value,old,start,end,error\nwrite,5,,1,2,\n{value},3,4,timeout\nread,7,,5,6,\n"
+        );
+        assert_eq!(verdict(&log, &json!({})), expected);
+    }
+}

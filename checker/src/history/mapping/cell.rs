@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use serde_json::Value;
 
+use super::statements::last_match;
 use crate::history::{ValueId, Values};
 
 #[derive(Clone, Debug, PartialEq)]
@@ -71,6 +72,22 @@ impl<'a> Cell<'a> {
             Cell::Integer(it) => (*it).into(),
             Cell::Text(it) => (*it).into(),
             Cell::Other(it) => it.clone().into_owned(),
+        }
+    }
+
+    /// The part that the last `*` of a pattern stands for. Like a cell of CSV, it is JSON or else text.
+    pub(super) fn unwrapped(&self, pattern: &str) -> Self {
+        let whole = self.name();
+        let part = last_match(pattern, &whole).unwrap_or(&whole);
+        let value = serde_json::from_str(part).unwrap_or_else(|_| Value::from(part));
+        match (Cell::of(&value), self) {
+            (Cell::Null, _) => Cell::Null,
+            (Cell::Boolean(it), _) => Cell::Boolean(it),
+            (Cell::Integer(it), _) => Cell::Integer(it),
+            (Cell::Text(it), Cell::Text(text)) if it == part => {
+                Cell::Text(last_match(pattern, text).unwrap_or(text))
+            }
+            _ => Cell::Other(Cow::Owned(value)),
         }
     }
 

@@ -7,12 +7,12 @@ use hashbrown::HashSet;
 use super::Mapper;
 use super::cell::Cell;
 use super::layout::{Cells, Layout};
-use super::names::{Kind, Role, is_write};
+use super::names::{Kind, is_write};
 use super::outcomes::Decision;
 use super::statements::{PUT_IF_ABSENT, WITH};
-use super::suspects::{PROOFS_MIN, SAMPLE, is_explained};
+use super::suspects::{PROOFS_MIN, is_explained};
 use crate::history::question::Outcomes;
-use crate::history::{History, Type, Unexpected, ValueId};
+use crate::history::{History, Type, Unexpected};
 
 impl Layout {
     /// `set with mode` or `set with mode=NX`, if the mapping tells such operations apart and the record has that field.
@@ -39,11 +39,7 @@ impl Mapper {
         decisions: &[Decision],
     ) -> Result<(), Unexpected> {
         if history.origin().is_free_form {
-            for what in self
-                .options(history)
-                .into_iter()
-                .chain(self.versions(history))
-            {
+            for what in self.options(history) {
                 history.add_unread(what);
             }
         }
@@ -53,12 +49,12 @@ impl Mapper {
         Ok(())
     }
 
-    fn is_write(&self, operation: &str) -> bool {
+    pub(super) fn is_write(&self, operation: &str) -> bool {
         is_write(self.layout.mapping.renamed(operation))
     }
 
     /// The invocation of each operation, and whether it has succeeded.
-    fn invocations(&self, history: &History) -> impl Iterator<Item = (usize, bool)> {
+    pub(super) fn invocations(&self, history: &History) -> impl Iterator<Item = (usize, bool)> {
         let refused = history.values().find(&false.into());
         self.endings.rows.iter().map(move |&(row, _)| {
             let op = history.row(row as usize);
@@ -102,37 +98,6 @@ impl Mapper {
             .filter(|it| !is_explained(it) && !asked.contains(it))
             .filter_map(option)
             .collect()
-    }
-
-    /// The field for what a `cas` expects, if it seems to have versions or digests in place of values.
-    fn versions(&self, history: &History) -> Option<String> {
-        let field = self.layout.field(Role::Old)?;
-        let mut functions = history.functions().iter().zip(&self.kinds);
-        let only_replaces = functions.all(|(f, kind)| *kind != Kind::Other || self.is_write(f));
-        let are_mostly_unwritten = |count: usize| {
-            let (mut written, mut expected) = (HashSet::new(), HashSet::new());
-            for (row, is_ok) in self.invocations(history).take(count) {
-                let (op, kind) = (history.row(row), self.kinds[history.function_of(row)]);
-                match history
-                    .values()
-                    .pair(op.value)
-                    .filter(|_| kind == Kind::Cas)
-                {
-                    Some([old, new]) => {
-                        written.insert((op.key, new));
-                        expected.extend(is_ok.then_some((op.key, old)));
-                    }
-                    None => drop(written.insert((op.key, history.values().value(op.value)))),
-                }
-            }
-            expected.retain(|it| !it.1.is_null());
-            let unwritten: Vec<ValueId> = expected.difference(&written).map(|it| it.0).collect();
-            // Each key may have an initial value.
-            unwritten.len() > unwritten.iter().collect::<HashSet<_>>().len() + 1
-                && 4 * unwritten.len() > 3 * expected.len()
-        };
-        (only_replaces && are_mostly_unwritten(SAMPLE) && are_mostly_unwritten(usize::MAX))
-            .then(|| format!("the field {field:?}, whose values nobody wrote (a cas needs the value that it expects, not its version),"))
     }
 
     /// Turns the writes that have found no value into reads: no model has a write that needs a value.

@@ -33,12 +33,13 @@ const FIELDS: &str = "\
 # The meaning of each field:
 #   process, f, key    the client, the name of the operation, its object (several fields can be the key)
 #   value              what a write writes or a read returns; or input and output; old and new for a cas
+#   version            names the value that was written or read, like an ETag; old then has such names
 #   start, end         when an operation began and ended; or one of them and duration_ms (ns, us, ms, s)
 #   type, time, id     instead, if the invocation and the completion are separate records
 #   outcome            tells how an operation ended; list its values under `outcomes`
 #   status, ok, error  the same, with usual meanings for HTTP statuses, booleans and errors
 #   node, ignore       the node that answered; nothing that matters
-# To name the parts of an object or a list, write `reply.value` or `args.0` in place of the field.
+# To name the parts of an object or a list, write `reply.item.value` or `args.0` in place of the field.
 fields:
 ";
 
@@ -59,6 +60,7 @@ const OUTCOMES: &str = "
 #   unknown    it may have taken effect, as after a timeout
 #   invoke     in the field for `type`: it begins; its answer is `ok`, which other fields can overrule
 #   empty      in any field: a placeholder for no value, such as \"-\"
+#   value      in any field: only the last * is the value, as in `\"Some(*)\": value`
 # `rows of update: {0: fail}` holds for the field `rows` in one operation.
 outcomes:
 ";
@@ -274,6 +276,16 @@ fn possible_outcomes<'a>(
     values: &[(Value, Uses<'a>)],
     is_unknown: bool,
 ) -> BTreeMap<String, Uses<'a>> {
+    // Clients, keys and hosts differ only in their numbers, and errors are not in every record.
+    let stem = |value: &Value| {
+        Some(value.as_str()?.replace(char::is_numeric, "")).filter(|it| it.len() > 1)
+    };
+    if let [(first, uses), ..] = values
+        && values.iter().map(|it| it.1.count).sum::<usize>() == uses.history.len()
+        && stem(first).is_some_and(|own| values.iter().all(|it| stem(&it.0).as_ref() == Some(&own)))
+    {
+        return BTreeMap::new();
+    }
     let are_codes =
         is_unknown && values.len() <= SHOWN_MAX && values.iter().any(|it| it.1.count > 1);
     let texts = values
@@ -281,9 +293,9 @@ fn possible_outcomes<'a>(
         .filter(|it| !it.0.is_array())
         .map(|(value, uses)| (name(value.clone()), *uses));
     let possible: BTreeMap<String, Uses> = texts
-        .filter(|(text, _)| {
+        .filter(|(text, uses)| {
             are_codes
-                || text.starts_with('-')
+                || (text.starts_with('-') && (uses.count > 1 || values.len() <= SHOWN_MAX))
                 || without_numbers(text).contains(char::is_alphabetic)
         })
         .collect();

@@ -115,7 +115,7 @@ pub(super) struct Layout {
     firsts: [Option<usize>; ROLES.len()],
     /// The fields that the user has named as the key, if there are several.
     pub(super) key_parts: Vec<Field>,
-    /// The number of fields for which the mapping has placeholders.
+    /// The number of fields for which the mapping has placeholders or wrappers.
     placeholders: usize,
     /// True if the mapping has [`Mapping::variants`].
     pub(super) has_variants: bool,
@@ -138,7 +138,9 @@ impl Layout {
                 .outcomes
                 .iter()
                 .filter(|(field, entries)| {
-                    entries.iter().any(|it| mapping.is_placeholder(field, it.1))
+                    entries
+                        .iter()
+                        .any(|it| it.1 == Meaning::Wrapper || mapping.is_placeholder(field, it.1))
                 })
                 .count(),
             has_variants: mapping.variants().next().is_some(),
@@ -188,7 +190,7 @@ impl Layout {
             .or_else(|| self.entry(field, cell))
     }
 
-    /// The cells with null for each placeholder. None if the mapping has none.
+    /// The cells with null for each placeholder, and without wrappers. None if the mapping has none.
     #[inline]
     pub(super) fn without_placeholders<'a>(
         &self,
@@ -200,6 +202,7 @@ impl Layout {
                 Some((_, it)) if self.mapping.is_placeholder(&self.names[*field], *it) => {
                     (*field, Cell::Null)
                 }
+                Some((pattern, Meaning::Wrapper)) => (*field, cell.unwrapped(pattern)),
                 _ => (*field, cell.clone()),
             });
         (self.placeholders > 0).then(|| cleared.collect())
@@ -231,28 +234,44 @@ impl Layout {
         }
         let mut cells = Vec::with_capacity(object.len());
         for (name, value) in object {
-            if let Some((variant, fields)) = self.variant(name, value) {
-                cells.push((self.number(name)?, Cell::Text(variant)));
-                for (inner, value) in fields {
-                    cells.push((self.number(&format!("{name}.{inner}"))?, Cell::of(value)));
+            let fields = match self.variant(name, value) {
+                Some((variant, fields)) => {
+                    cells.push((self.number(name)?, Cell::Text(variant)));
+                    Some(fields)
                 }
-                continue;
-            }
-            if let Some(items) = value.as_array().filter(|_| self.mapping.has_part_of(name)) {
-                for (at, item) in items.iter().enumerate() {
-                    cells.push((self.number(&format!("{name}.{at}"))?, Cell::of(item)));
-                }
-                continue;
-            }
-            let Some(fields) = value.as_object().filter(|it| self.has_parts(name, it)) else {
-                cells.push((self.number(name)?, Cell::of(value)));
-                continue;
+                None => value.as_object().filter(|it| self.has_parts(name, it)),
             };
-            for (inner, value) in fields {
-                cells.push((self.number(&format!("{name}.{inner}"))?, Cell::of(value)));
+            match fields {
+                Some(fields) => fields.iter().try_for_each(|(inner, it)| {
+                    self.add_cells(&format!("{name}.{inner}"), it, &mut cells)
+                })?,
+                None if value.is_array() => self.add_cells(name, value, &mut cells)?,
+                None => cells.push((self.number(name)?, Cell::of(value))),
             }
         }
         Ok(cells)
+    }
+
+    /// Adds a value as one cell, or else its parts if the mapping names one of them.
+    fn add_cells<'a>(
+        &mut self,
+        name: &str,
+        value: &'a Value,
+        cells: &mut Vec<(usize, Cell<'a>)>,
+    ) -> Result<(), Unexpected> {
+        match value {
+            Value::Array(items) if self.mapping.has_part_of(name) => items
+                .iter()
+                .enumerate()
+                .try_for_each(|(at, it)| self.add_cells(&format!("{name}.{at}"), it, cells)),
+            Value::Object(fields) if self.mapping.has_part_of(name) => fields
+                .iter()
+                .try_for_each(|(inner, it)| self.add_cells(&format!("{name}.{inner}"), it, cells)),
+            _ => {
+                cells.push((self.number(name)?, Cell::of(value)));
+                Ok(())
+            }
+        }
     }
 
     /// The name and the fields of an operation that is written as `"op": {"Put": {"key": …}}`.
@@ -305,7 +324,7 @@ impl Layout {
             .filter(|it| is_about(&it.0, name));
         let has_outcomes = sections
             .flat_map(|it| &it.1)
-            .any(|it| it.1 != Meaning::Empty);
+            .any(|it| !matches!(it.1, Meaning::Empty | Meaning::Wrapper));
         let has_f = || {
             !self.mapping.has_by_flag(Role::F)
                 && self.names.iter().any(|it| Role::usual(it) == Some(Role::F))

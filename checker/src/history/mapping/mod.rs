@@ -24,6 +24,7 @@ mod signals;
 mod spans;
 mod statements;
 mod suspects;
+mod versions;
 
 use serde_json::{Map, Value};
 
@@ -66,6 +67,8 @@ pub(super) struct Mapper {
     endings: Endings,
     /// By operation, if the file has durations in place of starts or ends.
     durations: Vec<Option<Stamp>>,
+    /// The rows of the completions that have a version, each with that.
+    versions: Vec<(u32, Value)>,
     /// By field: its number among the unknown fields of the history.
     unknown: Vec<Option<usize>>,
     /// True if the records come from several files, so that only times can order them.
@@ -81,6 +84,7 @@ impl Mapper {
             kinds: Vec::new(),
             endings: Endings::default(),
             durations: Vec::new(),
+            versions: Vec::new(),
             unknown: Vec::new(),
             is_joined: mapping.files.len() > 1,
         }
@@ -376,6 +380,10 @@ impl Mapper {
         }
         let value = answer.map_or(argument, |it| it.intern(history.values_mut()));
         push_op(history, record, head, time, Type::Ok, value);
+        if !record[Role::Version].is_null() {
+            self.versions
+                .push((row as u32, record[Role::Version].value()));
+        }
         if let Cell::Integer(revision @ 0..) = record[Role::Revision] {
             history.set_revision(row, revision as u64);
         }
@@ -418,6 +426,7 @@ impl Mapper {
         }
         open.retain(|it| history.process_column()[it.0 as usize] != Process::NEMESIS);
         history.set_open_rows(open);
+        self.settle_versions(history);
         self.settle_conditions(history, &decisions)
     }
 

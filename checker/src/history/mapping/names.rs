@@ -44,12 +44,14 @@ pub(super) enum Role {
     Node,
     Index,
     Revision,
+    /// Names the value that was written or read, as an `ETag` does. A `cas` then expects such a name.
+    Version,
     Ignore,
 }
 
 /// Each role with its own name, and the other names that are recognised.
 #[rustfmt::skip]
-pub(super) const ROLES: [(Role, &str, &str); 25] = [
+pub(super) const ROLES: [(Role, &str, &str); 26] = [
     (Role::Process, "process", "processid proc pid client clientid cid thread threadid tid worker workerid session sessionid goroutine actor"),
     (Role::Type, "type", "kind event eventtype phase"),
     (Role::Id, "id", "opid operationid callid requestid reqid"),
@@ -74,6 +76,7 @@ pub(super) const ROLES: [(Role, &str, &str); 25] = [
     (Role::Node, "node", "nodeid replica server"),
     (Role::Index, "index", ""),
     (Role::Revision, "revision", ""),
+    (Role::Version, "version", ""),
     (Role::Ignore, "ignore", ""),
 ];
 
@@ -135,7 +138,9 @@ impl Role {
                 let names = others.split_ascii_whitespace().chain([own]);
                 names.map(move |name| (name.as_bytes(), role))
             });
-            names.filter(|it| it.1 != Role::Outcome).collect()
+            names
+                .filter(|it| !matches!(it.1, Role::Outcome | Role::Version))
+                .collect()
         });
         BY_NAME.get(&*letters(name).collect::<Vec<u8>>()).copied()
     }

@@ -10,12 +10,14 @@ impl Mapper {
     pub(in crate::history) fn for_a_part(&self) -> Option<Mapper> {
         // A part does not know its lines, and so not its file.
         let needs_files = !self.layout.mapping.files.is_empty() && !self.layout.has(Role::Process);
-        (self.layout.has_rows && !needs_files && self.layout.mapping.mode != Mode::Survey).then(
-            || Mapper {
+        (self.layout.has_rows
+            && !needs_files
+            && !self.layout.mapping.has(Role::Version)
+            && self.layout.mapping.mode != Mode::Survey)
+            .then(|| Mapper {
                 layout: self.layout.clone(),
                 ..Mapper::new(&self.layout.mapping)
-            },
-        )
+            })
     }
 
     /// Appends what such a mapper has read. None, and no new op, if this one must read those records itself.

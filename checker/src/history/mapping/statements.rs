@@ -80,6 +80,8 @@ pub(super) enum Meaning {
     Invoke,
     /// It stands in a field that has no value, as `-` does.
     Empty,
+    /// The last `*` of the pattern is the value, and the rest only surrounds it.
+    Wrapper,
     Outcome(Outcomes),
 }
 
@@ -88,6 +90,7 @@ impl Meaning {
         match self {
             Meaning::Invoke => "invoke",
             Meaning::Empty => "empty",
+            Meaning::Wrapper => "value",
             Meaning::Outcome(outcome) => outcome.names()[0],
         }
     }
@@ -231,7 +234,7 @@ impl Mapping {
         entries.iter().find(|it| is_same(&it.0)).or_else(|| {
             let patterns = entries
                 .iter()
-                .filter(|it| !matches!(value, "" | "null") && matches(&it.0, value));
+                .filter(|it| !matches!(value, "" | "null") && last_match(&it.0, value).is_some());
             patterns.max_by_key(|it| it.0.len())
         })
     }
@@ -253,21 +256,14 @@ pub(super) fn is_about(name: &str, field: &str) -> bool {
         .is_some_and(|it| it.is_empty() || it.starts_with(" of "))
 }
 
-/// True if a pattern has a `*`, which stands for any text, and matches.
-fn matches(pattern: &str, text: &str) -> bool {
-    let Some((first, rest)) = pattern.split_once('*') else {
-        return false;
-    };
+/// What the last `*` of a pattern stands for. None if it has none, or does not match.
+pub(super) fn last_match<'a>(pattern: &str, text: &'a str) -> Option<&'a str> {
+    let (first, rest) = pattern.split_once('*')?;
     let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
-    let inner = text
-        .strip_prefix(first)
-        .and_then(|it| it.strip_suffix(last));
-    inner.is_some_and(|inner| {
-        let mut parts = middle.split('*');
-        parts
-            .try_fold(inner, |rest, part| Some(rest.split_once(part)?.1))
-            .is_some()
-    })
+    let inner = text.strip_prefix(first)?.strip_suffix(last)?;
+    middle
+        .split('*')
+        .try_fold(inner, |rest, part| Some(rest.split_once(part)?.1))
 }
 
 fn parse_role(meaning: &str) -> Result<Role, String> {
@@ -335,11 +331,11 @@ impl TryFrom<String> for MeaningEntry {
     fn try_from(word: String) -> Result<Self, String> {
         let outcomes = Outcomes::NAMES.iter().map(|it| Meaning::Outcome(it.0));
         match outcomes
-            .chain([Meaning::Invoke, Meaning::Empty])
+            .chain([Meaning::Invoke, Meaning::Empty, Meaning::Wrapper])
             .find(|it| it.name() == word)
         {
             None if word != OPEN => Err(format!(
-                "unknown outcome {word:?}: must be one of {}, invoke, empty",
+                "unknown outcome {word:?}: must be one of {}, invoke, empty, value",
                 Outcomes::ANY.names().join(", ")
             )),
             meaning => Ok(MeaningEntry(meaning)),
@@ -412,6 +408,27 @@ impl<'de> Deserialize<'de> for Mapping {
             outcomes: outcomes.filter(|it| !it.1.is_empty()).collect(),
             ..Mapping::default()
         };
+        let mut entries = mapping
+            .outcomes
+            .iter()
+            .flat_map(|(field, own)| own.iter().map(move |it| (field, it)));
+        if let Some((field, (text, _))) = entries
+            .clone()
+            .find(|(_, it)| it.1 == Meaning::Wrapper && !it.0.contains('*'))
+        {
+            return Err(de::Error::custom(format!(
+                "{text:?} under {field:?} needs a * for the value"
+            )));
+        }
+        let is_scoped = |name: &str| name.contains(" of ") && mapping.field(name).is_none();
+        if let Some((field, (_, meaning))) = entries.find(|(field, it)| {
+            matches!(it.1, Meaning::Wrapper | Meaning::Empty) && is_scoped(field)
+        }) {
+            return Err(de::Error::custom(format!(
+                "`{}` holds in all operations, so it cannot stand under {field:?}",
+                meaning.name()
+            )));
+        }
         mapping.rename_functions(&renames.collect::<Vec<_>>());
         Ok(mapping)
     }
