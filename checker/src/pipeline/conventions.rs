@@ -58,7 +58,7 @@ pub(super) fn apply<'a>(model: &Model, history: &'a History) -> (Cow<'a, History
                     writes_null || (history.origin().is_free_form && lacks_argument(&history));
             }
             Outcome::Info if lacks_argument(&history) => {
-                _ = unknown_argument.get_or_insert(call.invoke)
+                unknown_argument.get_or_insert(call.invoke);
             }
             Outcome::Info | Outcome::Fail => {}
         }

@@ -36,6 +36,9 @@ pub(super) fn check(
     {
         return withdrawn(report, &reason);
     }
+    if let (Some(reason), Verdict::Valid) = (&history.origin().unchecked, report.verdict) {
+        return withdrawn(report, &format!("no violation was found, but {reason}"));
+    }
     if history.has_doubt(Doubt::Clocks) && report.verdict == Verdict::Valid && uses_order(options) {
         return withdrawn(report, &two_clocks(history));
     }

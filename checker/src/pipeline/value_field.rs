@@ -10,6 +10,9 @@ use crate::history::{History, Process, Type, ValueId, name};
 use crate::model::Model;
 use crate::report::{Report, Verdict};
 
+/// So many reads show how answers are recorded.
+const READS_MIN: usize = 8;
+
 /// The reason for an unknown verdict, if an unknown field may hold values that change it.
 pub(super) fn doubt(
     history: &History,
@@ -101,9 +104,8 @@ pub(super) fn doubt(
     })
 }
 
-/// The reason to doubt a violation if none of many reads has returned a value that was written.
+/// The reason to doubt a violation if none of many reads has returned a value that was written to its key.
 pub(super) fn unrelated_answers(history: &History, report: &Report) -> Option<String> {
-    const READS_MIN: usize = 8;
     let origin = history.origin();
     let appends = history.functions().iter().any(|f| f.ends_with("append"));
     if report.verdict != Verdict::Invalid
@@ -114,6 +116,14 @@ pub(super) fn unrelated_answers(history: &History, report: &Report) -> Option<St
         return None;
     }
     let kinds: Vec<Kind> = history.functions().iter().map(|f| Kind::of(f)).collect();
+    if let Some(row) = read_of_another_key(history, &kinds) {
+        let key = history.values().json(history.row(row).key);
+        return Some(format!(
+            "many reads return values of other keys than their own, such as {key} ({}), which nobody writes; in a mapping, \
+             `url.path: key` leaves out the parameters of a URL",
+            history.place(row)
+        ));
+    }
     let (mut written, mut reads) = (HashSet::new(), Vec::new());
     let text = |value| name(history.values().value(value));
     for (row, op) in history.rows().enumerate() {
@@ -123,7 +133,7 @@ pub(super) fn unrelated_answers(history: &History, report: &Report) -> Option<St
             }
             (Type::Ok, Kind::Read) => reads.push((row, op.value)),
             (Type::Invoke, kind) if kind != Kind::Read => {
-                _ = written.insert(text(written_value(history, kind, op.value)))
+                written.insert(text(written_value(history, kind, op.value)));
             }
             _ => {}
         }
@@ -144,6 +154,29 @@ pub(super) fn unrelated_answers(history: &History, report: &Report) -> Option<St
         history.values().json(answer),
         history.place(row)
     ))
+}
+
+/// A read of a key that nobody writes, if many such reads return values that were written. Reads may spell their keys differently.
+fn read_of_another_key(history: &History, kinds: &[Kind]) -> Option<usize> {
+    let ops = |type_, of_reads| {
+        let rows = history.rows().enumerate();
+        rows.filter(move |(row, op)| {
+            op.type_ == type_ && (kinds[history.function_of(*row)] == Kind::Read) == of_reads
+        })
+    };
+    let keys: HashSet<ValueId> = ops(Type::Invoke, false).map(|it| it.1.key).collect();
+    let written = std::cell::LazyCell::new(|| {
+        let writes = ops(Type::Invoke, false);
+        writes
+            .map(|(row, op)| written_value(history, kinds[history.function_of(row)], op.value))
+            .collect::<HashSet<_>>()
+    });
+    let mut strays = ops(Type::Ok, true).filter(|(_, op)| {
+        !keys.contains(&op.key)
+            && !history.values().is_zero(op.value)
+            && written.contains(&op.value)
+    });
+    strays.nth(READS_MIN - 1).map(|it| it.0)
 }
 
 fn reason(history: &History, field: &str, (row, value): (usize, ValueId), what: &str) -> String {

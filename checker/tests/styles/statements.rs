@@ -229,6 +229,7 @@ fn a_version_stands_for_its_value() {
         ("cas,13,z,9,10,c,ok", Unknown),
         ("cas,13,b,9,10,a,ok", Unknown),
         ("cas,10,b,9,10,c,ok", Unknown),
+        ("cas,13,z,9,10,c,ok\nread,11,,11,12,b,ok", Invalid),
         ("write,11,,9,10,,timeout\ncas,13,b,11,12,,mismatch", Unknown),
     ] {
         assert_eq!(
@@ -296,4 +297,26 @@ fn a_timed_out_write_without_a_value_may_have_written_any() {
         );
         assert_eq!(verdict(&log, &json!({})), expected);
     }
+}
+
+#[test]
+fn the_parameters_of_a_url_are_no_part_of_its_key() {
+    let rounds = (1..=9).map(|it| {
+        format!(
+            "write,/k?prev={},{it},{it}1,{it}2\nread,/k?raw,{it},{it}3,{it}4\n",
+            it - 1
+        )
+    });
+    let sound = "op,url,value,start,end\nwrite,/k,0,1,2\n".to_owned()
+        + &rounds.collect::<Vec<_>>().concat();
+    let broken = sound.replace("prev=8", "prev=7");
+    assert_eq!(verdict(&sound, &json!({"fields": {"url": "key"}})), Unknown);
+    let mapping = json!({
+        "fields": {"url.path": "key", "url.prev": "old", "url.raw": "ignore"},
+        "operations": {"write with url.prev": "cas"},
+    });
+    assert_eq!(
+        [&sound, &broken].map(|it| verdict(it, &mapping)),
+        [Valid, Invalid]
+    );
 }

@@ -207,10 +207,15 @@ impl History {
         self.tag[row] = self.tag[row] & !3 | type_ as u16;
     }
 
+    pub(super) fn set_function(&mut self, row: usize, function: u16) {
+        self.answering.take();
+        self.tag[row] = function << 2 | self.tag[row] & 3;
+    }
+
     /// Makes an operation a read of null. `read` is the number of a function.
     pub(crate) fn set_read_of_null(&mut self, [invocation, completion]: [usize; 2], read: u16) {
         for (row, type_) in [(invocation, Type::Invoke), (completion, Type::Ok)] {
-            self.tag[row] = read << 2;
+            self.set_function(row, read);
             self.set_type(row, type_);
             self.set_value(row, ValueId::NULL);
         }

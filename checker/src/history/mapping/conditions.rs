@@ -132,10 +132,10 @@ impl Mapper {
         if has_reads {
             history.note("a write that found no value is shown as a read of null".into());
         }
-        for (refusal, f) in unexplained {
-            history.add_unread(format!(
-                "`{refusal}` for {f:?}, which has no condition (in a mapping, name it `cas` or `{PUT_IF_ABSENT}`, or write `fail` to \
-                 leave the condition unchecked),"
+        if let Some((refusal, f)) = unexplained.first() {
+            history.origin_mut().unchecked = Some(format!(
+                "{f:?} can end as `{refusal}`, and its condition is unknown: in a mapping, name it `cas` or `{PUT_IF_ABSENT}`, or \
+                 write `fail` to leave the condition unchecked"
             ));
         }
         Ok(())

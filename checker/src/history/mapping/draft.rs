@@ -40,6 +40,7 @@ const FIELDS: &str = "\
 #   status, ok, error  the same, with usual meanings for HTTP statuses, booleans and errors
 #   node, ignore       the node that answered; nothing that matters
 # To name the parts of an object or a list, write `reply.item.value` or `args.0` in place of the field.
+# A URL has the part `url.path`, and with it one for each parameter, such as `url.cas`.
 fields:
 ";
 

@@ -117,8 +117,10 @@ pub(super) struct Layout {
     pub(super) key_parts: Vec<Field>,
     /// The number of fields for which the mapping has placeholders or wrappers.
     placeholders: usize,
-    /// True if the mapping has [`Mapping::variants`].
-    pub(super) has_variants: bool,
+    /// The number of [`Mapping::variants`].
+    pub(super) variants: usize,
+    /// The fields of which the mapping names a part.
+    pub(super) outer: Vec<usize>,
     /// True if some field has no role.
     pub(super) has_unknown: bool,
     /// True if a record is a whole operation, and false if it is an invocation or a completion.
@@ -143,7 +145,7 @@ impl Layout {
                         .any(|it| it.1 == Meaning::Wrapper || mapping.is_placeholder(field, it.1))
                 })
                 .count(),
-            has_variants: mapping.variants().next().is_some(),
+            variants: mapping.variants().count(),
             mapping: mapping.clone(),
             ..Layout::default()
         }
@@ -160,6 +162,9 @@ impl Layout {
             ));
         }
         self.numbers.insert(name.to_owned(), self.names.len());
+        if self.mapping.has_part_of(name) {
+            self.outer.push(self.names.len());
+        }
         self.names.push(name.to_owned());
         Ok(self.names.len() - 1)
     }
@@ -241,37 +246,15 @@ impl Layout {
                 }
                 None => value.as_object().filter(|it| self.has_parts(name, it)),
             };
-            match fields {
-                Some(fields) => fields.iter().try_for_each(|(inner, it)| {
-                    self.add_cells(&format!("{name}.{inner}"), it, &mut cells)
-                })?,
-                None if value.is_array() => self.add_cells(name, value, &mut cells)?,
-                None => cells.push((self.number(name)?, Cell::of(value))),
+            let Some(fields) = fields else {
+                cells.push((self.number(name)?, Cell::of(value)));
+                continue;
+            };
+            for (inner, value) in fields {
+                cells.push((self.number(&format!("{name}.{inner}"))?, Cell::of(value)));
             }
         }
         Ok(cells)
-    }
-
-    /// Adds a value as one cell, or else its parts if the mapping names one of them.
-    fn add_cells<'a>(
-        &mut self,
-        name: &str,
-        value: &'a Value,
-        cells: &mut Vec<(usize, Cell<'a>)>,
-    ) -> Result<(), Unexpected> {
-        match value {
-            Value::Array(items) if self.mapping.has_part_of(name) => items
-                .iter()
-                .enumerate()
-                .try_for_each(|(at, it)| self.add_cells(&format!("{name}.{at}"), it, cells)),
-            Value::Object(fields) if self.mapping.has_part_of(name) => fields
-                .iter()
-                .try_for_each(|(inner, it)| self.add_cells(&format!("{name}.{inner}"), it, cells)),
-            _ => {
-                cells.push((self.number(name)?, Cell::of(value)));
-                Ok(())
-            }
-        }
     }
 
     /// The name and the fields of an operation that is written as `"op": {"Put": {"key": …}}`.
@@ -462,7 +445,7 @@ impl Layout {
         }
     }
 
-    fn list(&self, is_wanted: impl Fn(Option<Role>, &str) -> bool) -> Vec<String> {
+    pub(super) fn list(&self, is_wanted: impl Fn(Option<Role>, &str) -> bool) -> Vec<String> {
         let fields = self.roles.iter().zip(&self.names);
         fields
             .filter(|it| is_wanted(*it.0, it.1))

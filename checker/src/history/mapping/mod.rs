@@ -15,6 +15,7 @@ mod conditions;
 mod contents;
 mod draft;
 mod endings;
+mod inner_fields;
 mod layout;
 mod names;
 mod odd_answers;
@@ -126,6 +127,8 @@ impl Mapper {
         cells: &Cells,
         line: Option<u64>,
     ) -> Result<(), Unexpected> {
+        let parts = self.layout.with_parts(cells)?;
+        let cells = parts.as_deref().unwrap_or(cells);
         let cleared = self.layout.without_placeholders(cells);
         let cells = cleared.as_deref().unwrap_or(cells);
         let record = &mut Record::empty();
@@ -257,17 +260,15 @@ impl Mapper {
         let f = match invocation {
             Some(row) if name.is_zero() => history.function_of(row) as u16,
             Some(row)
-                if self.layout.has_variants
+                if self.layout.variants > 0
                     && statements::base_name(history.row(row).f) == name.name() =>
             {
                 history.function_of(row) as u16
             }
             _ if !name.is_null() => {
                 let name = name.name();
-                let variant = self
-                    .layout
-                    .has_variants
-                    .then(|| self.layout.variant_name(&name, cells));
+                let variant =
+                    (self.layout.variants > 0).then(|| self.layout.variant_name(&name, cells));
                 self.function(history, variant.flatten().as_deref().unwrap_or(&name))?
             }
             _ if is_transaction(&record[Role::Input].or(&record[Role::Value]).value()) => {
@@ -316,7 +317,13 @@ impl Mapper {
             _ if self.clock.add_stamp(history.len(), &cell.value()) => Ok(0),
             _ => Err(Unexpected::new(
                 "a time: a number with all its digits, a time of day or a date of RFC 3339",
-                format!("{}; if that stands for no time, {ADVICE}", cell.value()),
+                format!(
+                    "{} (times are taken from {}); if that stands for no time, {ADVICE}",
+                    cell.value(),
+                    self.layout
+                        .list(|role, _| role.is_some_and(Role::is_time))
+                        .join(", ")
+                ),
             )),
         }
     }
@@ -426,8 +433,8 @@ impl Mapper {
         }
         open.retain(|it| history.process_column()[it.0 as usize] != Process::NEMESIS);
         history.set_open_rows(open);
-        self.settle_versions(history);
-        self.settle_conditions(history, &decisions)
+        self.settle_conditions(history, &decisions)?;
+        self.settle_versions(history)
     }
 
     /// Completes the history, and puts it in order if the times are known.

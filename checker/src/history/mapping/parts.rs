@@ -13,6 +13,7 @@ impl Mapper {
         (self.layout.has_rows
             && !needs_files
             && !self.layout.mapping.has(Role::Version)
+            && self.layout.outer.is_empty()
             && self.layout.mapping.mode != Mode::Survey)
             .then(|| Mapper {
                 layout: self.layout.clone(),

@@ -6,92 +6,163 @@ use serde_json::{Value, json};
 use super::Mapper;
 use super::names::{Kind, Role};
 use super::suspects::SAMPLE;
-use crate::history::{History, Type, ValueId};
+use crate::history::{History, Type, Unexpected, ValueId};
 
-/// By key and version.
-type VersionValues<'a> = HashMap<(ValueId, &'a Value), Value>;
+/// What the answers show about versions.
+#[derive(Default)]
+struct Versions {
+    /// By key and version.
+    values: HashMap<(ValueId, Value), Value>,
+    /// The keys on which comparing values may differ from comparing versions.
+    unclear: HashSet<ValueId>,
+    /// The reason for the first of them.
+    reason: Option<String>,
+}
+
+impl Versions {
+    fn give_up(&mut self, history: &History, row: usize, why: &str) {
+        self.unclear.insert(history.row(row).key);
+        self.reason
+            .get_or_insert_with(|| format!("{why} ({})", history.place(row)));
+    }
+}
+
+/// A write or a `cas`.
+struct Change {
+    rows: [usize; 2],
+    key: ValueId,
+    /// Null unless it expects a version.
+    expected: Value,
+    new: Value,
+    may_have_written: bool,
+}
 
 impl Mapper {
-    pub(super) fn settle_versions(&self, history: &mut History) {
-        let unread = if self.layout.has(Role::Version) && self.kinds.contains(&Kind::Cas) {
-            self.replace_versions(history).err()
-        } else {
-            self.suspect_versions(history)
-        };
-        if let Some(what) = unread {
+    pub(super) fn settle_versions(&self, history: &mut History) -> Result<(), Unexpected> {
+        if self.layout.has(Role::Version) {
+            return self.replace_versions(history);
+        } else if let Some(what) = self.suspect_versions(history) {
             history.add_unread(what);
         }
+        Ok(())
     }
 
-    /// Fails unless each version of a key has one value, and each value one version. Only then do both comparisons agree.
-    fn values_of_versions(&self, history: &History) -> Result<VersionValues<'_>, String> {
-        let (mut values, mut versions) = (HashMap::new(), HashMap::new());
-        for (row, version) in &self.versions {
-            let [call, end] =
-                [self.clients.invocation(*row), *row].map(|it| history.row(it as usize));
-            let [argument, answer] = [call.value, end.value].map(|it| history.values().value(it));
-            let value = match self.kinds[history.function_of(*row as usize)] {
-                _ if end.type_ != Type::Ok => continue,
-                Kind::Read => answer,
-                _ if answer == false => continue,
-                Kind::Cas => argument[1].clone(),
-                Kind::Other if self.is_write(call.f) => argument,
+    /// A function that the file lacks has been added for reads.
+    fn kind(&self, history: &History, row: usize) -> Kind {
+        self.kinds
+            .get(history.function_of(row))
+            .copied()
+            .unwrap_or(Kind::Read)
+    }
+
+    fn changes(&self, history: &History) -> impl Iterator<Item = Change> {
+        self.invocations(history)
+            .zip(&self.endings.rows)
+            .filter_map(|((row, is_ok), &(end, _))| {
+                let (op, end) = (history.row(row), end as usize);
+                let [expected, new] = match self.kind(history, row) {
+                    Kind::Cas => history.values().pair(op.value)?,
+                    Kind::Other if self.is_write(op.f) => {
+                        [Value::Null, history.values().value(op.value)]
+                    }
+                    _ => return None,
+                };
+                let may_have_written = is_ok || history.row(end).type_ == Type::Info;
+                Some(Change {
+                    rows: [row, end],
+                    key: op.key,
+                    expected,
+                    new,
+                    may_have_written,
+                })
+            })
+    }
+
+    /// Each version of a key must have one value, and each value one version.
+    fn learn_versions(&self, history: &History, changes: &[Change]) -> Versions {
+        let effective = || changes.iter().filter(|it| it.may_have_written);
+        let written: HashMap<usize, &Value> = effective().map(|it| (it.rows[1], &it.new)).collect();
+        let (mut known, mut of_values) = (Versions::default(), HashMap::new());
+        for (row, version) in self.versions.iter().map(|it| (it.0 as usize, &it.1)) {
+            let op = history.row(row);
+            let value = match (op.type_, written.get(&row)) {
+                (Type::Ok, Some(&new)) => new.clone(),
+                (Type::Ok, None)
+                    if self.kind(history, row) == Kind::Read && !op.value.is_null() =>
+                {
+                    history.values().value(op.value)
+                }
                 _ => continue,
             };
-            let is_unique = *values.entry((call.key, version)).or_insert(value.clone()) == value
-                && *versions.entry((call.key, value)).or_insert(version) == version;
-            if !is_unique {
-                let place = history.place(*row as usize);
-                return Err(format!(
-                    "the version {version} ({place}; the versions and the values of a key must match one to one)"
-                ));
+            if *known
+                .values
+                .entry((op.key, version.clone()))
+                .or_insert(value.clone())
+                != value
+            {
+                known.give_up(history, row, "a version has two values");
+            } else if *of_values.entry((op.key, value)).or_insert(version) != version {
+                known.give_up(history, row, "a value has two versions");
             }
         }
-        Ok(values)
+        let mut seen = HashSet::new();
+        for Change {
+            rows: [row, _],
+            key,
+            expected,
+            new,
+            ..
+        } in effective()
+        {
+            if !new.is_null() && !seen.insert((key, new)) {
+                known.give_up(history, *row, "a value is written twice");
+            } else if !expected.is_null() && !known.values.contains_key(&(*key, expected.clone())) {
+                known.give_up(history, *row, &format!("no answer has the version {expected}; map it to `empty` if it stands for no value"));
+            }
+        }
+        known
     }
 
-    fn replace_versions(&self, history: &mut History) -> Result<(), String> {
-        let values = self.values_of_versions(history)?;
-        let mut written = HashSet::new();
-        let invocations: Vec<_> = self.invocations(history).collect();
-        for ((row, is_ok), &(end, _)) in invocations.into_iter().zip(&self.endings.rows) {
-            let (key, recorded, end) = (history.row(row).key, history.row(row).value, end as usize);
-            let may_have_written = is_ok || history.row(end).type_ == Type::Info;
-            let is_cas = self.kinds[history.function_of(row)] == Kind::Cas;
-            let [version, new] = match history.values().pair(recorded) {
-                Some(pair) if is_cas => pair,
-                _ if self.is_write(history.row(row).f) => {
-                    [Value::Null, history.values().value(recorded)]
+    fn replace_versions(&self, history: &mut History) -> Result<(), Unexpected> {
+        let changes: Vec<Change> = self.changes(history).collect();
+        let (known, mut is_weakened) = (self.learn_versions(history, &changes), false);
+        for change in changes.into_iter().filter(|it| !it.expected.is_null()) {
+            let [invocation, completion] = change.rows;
+            let argument = if known.unclear.contains(&change.key) {
+                // A plain write allows whatever the `cas` does.
+                is_weakened = true;
+                let write = match history.functions().iter().position(|f| self.is_write(f)) {
+                    Some(number) => number as u16,
+                    None => history.try_function("write")?,
+                };
+                history.set_function(invocation, write);
+                history.set_function(completion, write);
+                history.set_value(completion, history.row(invocation).value);
+                if !change.may_have_written {
+                    history.set_type(completion, Type::Fail);
                 }
-                _ => continue,
+                change.new
+            } else {
+                // An unknown version equals no value.
+                let unknown = json!({"version": change.expected});
+                json!([
+                    known
+                        .values
+                        .get(&(change.key, change.expected))
+                        .unwrap_or(&unknown),
+                    change.new
+                ])
             };
-            // It may have a version that no answer shows.
-            if may_have_written && !new.is_null() && !written.insert((key, new.clone())) {
-                return Err(format!(
-                    "a second write of {new} ({}; with versions, each write needs a value of its own)",
-                    history.place(row)
-                ));
+            let argument = history.values_mut().intern(&argument);
+            if history.row(completion).value == history.row(invocation).value {
+                history.set_value(completion, argument);
             }
-            if version.is_null() {
-                continue;
-            }
-            let old = match values.get(&(key, &version)) {
-                Some(value) => value.clone(),
-                None if may_have_written => {
-                    let place = history.place(row);
-                    return Err(format!(
-                        "the version {version} ({place}; no answer has it: if it stands for no value, map it to `empty`)"
-                    ));
-                }
-                // It has had no effect, and equals no value.
-                None => json!({"version": version}),
-            };
-            let argument = history.values_mut().intern(&json!([old, new]));
-            for row in [row, end] {
-                if history.row(row).value == recorded {
-                    history.set_value(row, argument);
-                }
-            }
+            history.set_value(invocation, argument);
+        }
+        if let Some(reason) = known.reason.filter(|_| is_weakened) {
+            history.origin_mut().unchecked = Some(format!(
+                "on some keys, each cas was checked as a plain write: {reason}"
+            ));
         }
         Ok(())
     }
@@ -107,7 +178,7 @@ impl Mapper {
         let are_mostly_unwritten = |count: usize| {
             let (mut written, mut expected) = (HashSet::new(), HashSet::new());
             for (row, is_ok) in self.invocations(history).take(count) {
-                let (op, kind) = (history.row(row), self.kinds[history.function_of(row)]);
+                let (op, kind) = (history.row(row), self.kind(history, row));
                 match history
                     .values()
                     .pair(op.value)
