@@ -46,7 +46,7 @@ fn daemons(lab: &Lab) -> Vec<serde_json::Value> {
 
 /// A cluster in which only n1 runs. It lacks writes that the stopped n2 has, and n3 has lost its data.
 fn stale_survivor(test: &str) -> Option<(Lab, Load)> {
-    let lab = Lab::deployed(test, 3)?;
+    let lab = Lab::deployed_by_root(test, 3)?;
     lab.ordeal("members transfer n2").exits(0);
     lab.ordeal("cluster backup b.tgz --node n1").exits(0);
     lab.ordeal("cluster stop n1").exits(0);
@@ -187,7 +187,7 @@ fn retiring_is_checked_before_the_members_change() {
 
 #[test]
 fn no_command_loses_the_data_of_etcd() {
-    let Some(lab) = Lab::deployed("etcd-data", 4) else {
+    let Some(lab) = Lab::deployed_by_root("etcd-data", 4) else {
         return;
     };
     install("etcd-server", "etcd");

@@ -96,7 +96,7 @@ fn wait_for_equal_states(lab: &Lab, nodes: &[&str]) {
 
 #[test]
 fn nothing_acknowledged_is_lost_while_an_operator_changes_every_node() {
-    let Some(lab) = Lab::deployed("walk", 6) else {
+    let Some(lab) = Lab::deployed_by_root("walk", 6) else {
         return;
     };
     let load = Load::start(&lab);
@@ -160,7 +160,7 @@ fn nothing_acknowledged_is_lost_while_an_operator_changes_every_node() {
 
 #[test]
 fn a_restored_node_never_runs_beside_its_old_cluster() {
-    let Some(lab) = Lab::deployed("split", 3) else {
+    let Some(lab) = Lab::deployed_by_root("split", 3) else {
         return;
     };
     let load = Load::start(&lab);
@@ -281,7 +281,7 @@ fn a_program_that_does_not_work_is_rolled_back() {
 
 #[test]
 fn an_interrupted_addition_or_replacement_says_how_to_continue() {
-    let Some(lab) = Lab::deployed("interrupted", 4) else {
+    let Some(lab) = Lab::deployed_by_root("interrupted", 4) else {
         return;
     };
     let why = lab.ordeal("members promote n4").exits(1).stderr;

@@ -58,7 +58,7 @@ impl Lab {
         Some(lab)
     }
 
-    /// For a test that installs packages, or whose own process enters the lab: one with threads cannot join a user namespace.
+    /// For a test that mounts or installs something, or whose own process enters the lab: one with threads cannot join a user namespace.
     pub(crate) fn of_root(test: &str, nodes: u16) -> Option<Self> {
         Self::up_with(test, nodes, &[])
     }
@@ -80,6 +80,11 @@ impl Lab {
         let lab = Self::up(test, nodes)?;
         lab.ordeal("cluster deploy n1 n2 n3").exits(0);
         Some(lab)
+    }
+
+    /// The same for the tests that need [root](Self::of_root).
+    pub(crate) fn deployed_by_root(test: &str, nodes: u16) -> Option<Self> {
+        has_root().then(|| Self::deployed(test, nodes))?
     }
 
     /// A subcommand of `ordeal lab` for this lab.

@@ -162,7 +162,7 @@ fn runs_are_replayed_with_their_faults() {
 
 #[test]
 fn the_journal_of_a_killed_run_is_healed() {
-    let Some(lab) = Lab::up("heal-old", 3) else {
+    let Some(lab) = Lab::of_root("heal-old", 3) else {
         return;
     };
     for commit in COMMITS {

@@ -177,7 +177,7 @@ fn a_run_survives_a_closed_stderr() {
 
 #[test]
 fn a_full_store_fails_the_run_and_its_faults_are_healed() {
-    let Some(lab) = Lab::up("full", 3) else {
+    let Some(lab) = Lab::of_root("full", 3) else {
         return;
     };
     let store = lab.folder.join("store");
