@@ -49,7 +49,8 @@ pub(super) fn argument(
             layout.field(role).unwrap_or_default(),
         );
         let found = format!(
-            "{} in another operation; use --map '{f}{WITH}{field}=cas' or --field ignore={field}, or {ADVICE}",
+            "{} in another operation; use --map '{f}{WITH}{field}=cas' or --field ignore={field}, or {ADVICE}; \
+             there, a placeholder is `empty`",
             record[role].value()
         );
         return Err(Unexpected::new(

@@ -93,6 +93,9 @@ pub(in crate::history) fn draft(
         .any(|it| it.1 == Some(Role::F.name()));
     for (field, role) in &survey.origin().fields {
         let values = values(survey, field);
+        if values.is_empty() && mapping.has_part_of(field) {
+            continue;
+        }
         let is_clock = clock::of_field(field).is_some()
             && read.is_some_and(|history| history.ignored_fields().all(|it| it != field));
         let is_misnamed = role.is_some_and(|it| contradicts(it, &values));
