@@ -32,7 +32,7 @@ pub(super) fn check(
     let report = questions::check(history, options, &check);
     if let Some(reason) =
         value_field::doubt(history, &options.model, &report, &|it| check(it, false))
-            .or_else(|| value_field::unrelated_answers(history, &report))
+            .or_else(|| value_field::unrelated_answers(history, options, &report))
     {
         return withdrawn(report, &reason);
     }

@@ -165,7 +165,7 @@ fn confirm_invalid(history: &History, options: &Options, report: Report, check: 
     )
 }
 
-fn is_initial(history: &History, options: &Options, row: usize) -> bool {
+pub(super) fn is_initial(history: &History, options: &Options, row: usize) -> bool {
     let answer = history.values().value(history.row(row).value);
     let mut by_key = options.initial.as_object().into_iter().flatten();
     answer == options.initial

@@ -3,11 +3,12 @@
 use hashbrown::HashSet;
 
 use super::key_field::POSSIBLE_KEYS;
-use super::questions::QUESTIONS;
+use super::questions::{QUESTIONS, is_initial};
 use crate::history::mapping::{Kind, is_explained, written_value};
 use crate::history::question::{ADVICE, quoted};
 use crate::history::{History, Process, Type, ValueId, name};
 use crate::model::Model;
+use crate::model::options::Options;
 use crate::report::{Report, Verdict};
 
 /// So many reads show how answers are recorded.
@@ -105,7 +106,11 @@ pub(super) fn doubt(
 }
 
 /// The reason to doubt a violation if none of many reads has returned a value that was written to its key.
-pub(super) fn unrelated_answers(history: &History, report: &Report) -> Option<String> {
+pub(super) fn unrelated_answers(
+    history: &History,
+    options: &Options,
+    report: &Report,
+) -> Option<String> {
     let origin = history.origin();
     let appends = history.functions().iter().any(|f| f.ends_with("append"));
     if report.verdict != Verdict::Invalid
@@ -116,7 +121,9 @@ pub(super) fn unrelated_answers(history: &History, report: &Report) -> Option<St
         return None;
     }
     let kinds: Vec<Kind> = history.functions().iter().map(|f| Kind::of(f)).collect();
-    if let Some(row) = read_of_another_key(history, &kinds) {
+    if let Some(row) =
+        read_of_another_key(history, &kinds).filter(|it| !is_initial(history, options, *it))
+    {
         let key = history.values().json(history.row(row).key);
         return Some(format!(
             "many reads return values of other keys than their own, such as {key} ({}), which nobody writes; in a mapping, \
@@ -128,7 +135,10 @@ pub(super) fn unrelated_answers(history: &History, report: &Report) -> Option<St
     let text = |value| name(history.values().value(value));
     for (row, op) in history.rows().enumerate() {
         match (op.type_, kinds[history.function_of(row)]) {
-            (Type::Ok, Kind::Read) if !op.value.is_null() && written.contains(&text(op.value)) => {
+            (Type::Ok, Kind::Read)
+                if !op.value.is_null()
+                    && (written.contains(&text(op.value)) || is_initial(history, options, row)) =>
+            {
                 return None;
             }
             (Type::Ok, Kind::Read) => reads.push((row, op.value)),

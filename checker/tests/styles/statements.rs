@@ -1,6 +1,7 @@
 //! Mappings that are true, and still leave something open.
 
 use ordeal_checker::Verdict::{self, Invalid, Unknown, Valid};
+use ordeal_checker::history::{Mapping, ReadOptions};
 use serde_json::{Value, json};
 
 fn verdict(text: &str, mapping: &Value) -> Verdict {
@@ -148,7 +149,7 @@ fn operations_of_different_models_are_asked_for_as_the_file_spells_them() {
         [("log".into(), log.into())],
         serde_json::from_str("{}").unwrap(),
     );
-    let options = ordeal_checker::history::ReadOptions::default();
+    let options = ReadOptions::default();
     let draft = ordeal_checker::draft_mapping(&files, &mapping, options).unwrap();
     assert!(
         draft.contains("operations:\n  INSERT: OPEN\n  REMOVE: OPEN\n\n"),
@@ -319,4 +320,29 @@ fn the_parameters_of_a_url_are_no_part_of_its_key() {
         [&sound, &broken].map(|it| verdict(it, &mapping)),
         [Valid, Invalid]
     );
+}
+
+#[test]
+fn a_cas_with_an_unknown_version_and_an_unclear_answer_proves_no_violation() {
+    let log =
+        "op,arg,old,start,end,tag,result\nwrite,10,,1,2,a,\ncas,11,z,3,4,,0\nread,,,5,6,a,10\n";
+    assert_eq!(
+        verdict(log, &json!({"fields": {"tag": "version"}})),
+        Unknown
+    );
+}
+
+#[test]
+fn a_system_that_loses_every_write_is_still_invalid() {
+    for initial in [json!(null), json!(50)] {
+        let rounds =
+            (1..=9).map(|it| format!("write,{it},{it}1,{it}2\nread,{initial},{it}3,{it}4\n"));
+        let log = "op,value,start,end\n".to_owned() + &rounds.collect::<Vec<_>>().concat();
+        let history = Mapping::default()
+            .read(log.as_bytes(), ReadOptions::default())
+            .unwrap();
+        let mut options = super::options();
+        options.initial = initial;
+        assert_eq!(ordeal_checker::check(&history, &options).verdict, Invalid);
+    }
 }

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use super::Mapper;
 use super::names::{Kind, Role};
 use super::suspects::SAMPLE;
+use crate::history::question::Outcomes;
 use crate::history::{History, Type, Unexpected, ValueId};
 
 /// What the answers show about versions.
@@ -56,9 +57,13 @@ impl Mapper {
     }
 
     fn changes(&self, history: &History) -> impl Iterator<Item = Change> {
+        let open = history
+            .open_rows()
+            .filter(|it| !it.1.outcomes.is_within(Outcomes::NO_EFFECT));
+        let open: HashSet<usize> = open.map(|it| it.0).collect();
         self.invocations(history)
             .zip(&self.endings.rows)
-            .filter_map(|((row, is_ok), &(end, _))| {
+            .filter_map(move |((row, is_ok), &(end, _))| {
                 let (op, end) = (history.row(row), end as usize);
                 let [expected, new] = match self.kind(history, row) {
                     Kind::Cas => history.values().pair(op.value)?,
@@ -67,7 +72,8 @@ impl Mapper {
                     }
                     _ => return None,
                 };
-                let may_have_written = is_ok || history.row(end).type_ == Type::Info;
+                let may_have_written =
+                    is_ok || history.row(end).type_ == Type::Info || open.contains(&end);
                 Some(Change {
                     rows: [row, end],
                     key: op.key,
@@ -137,10 +143,16 @@ impl Mapper {
                 };
                 history.set_function(invocation, write);
                 history.set_function(completion, write);
-                history.set_value(completion, history.row(invocation).value);
+                let [argument, answer] = change.rows.map(|it| history.row(it).value);
                 if !change.may_have_written {
                     history.set_type(completion, Type::Fail);
+                } else if ![argument, ValueId::NULL].contains(&answer)
+                    && history.values().value(answer) != true
+                {
+                    // An answer such as 0 may be a refusal.
+                    history.set_type(completion, Type::Info);
                 }
+                history.set_value(completion, argument);
                 change.new
             } else {
                 // An unknown version equals no value.
