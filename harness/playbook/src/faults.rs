@@ -39,6 +39,11 @@ impl Faults {
         })
     }
 
+    /// True if some follow a cue. These take a time of their own, in addition to the phases.
+    pub fn are_open_ended(&self) -> bool {
+        self.iter().any(|it| it.when.from.is_some())
+    }
+
     /// The parts of the injector that the faults and their conditions need.
     pub fn layers(&self) -> BTreeSet<Layer> {
         let conditions = self.iter().flat_map(|entry| entry.when.conditions());

@@ -141,8 +141,13 @@ async fn execute(context: RunContext<'_>) -> Result<(RunRecord, Results)> {
     for cause in context.ending.causes() {
         match cause {
             Cause::Signal(name) => {
-                let planned = plan.loaded.playbook.time.total();
-                interrupted = Some(format!("{name} after {seconds:.1} s of {planned}"));
+                let playbook = &plan.loaded.playbook;
+                let planned = (!playbook.faults.are_open_ended())
+                    .then(|| format!(" of {}", playbook.time.total()));
+                interrupted = Some(format!(
+                    "{name} after {seconds:.1} s{}",
+                    planned.unwrap_or_default()
+                ));
             }
             Cause::TakenOver(by) => {
                 seen.errors
