@@ -16,6 +16,7 @@ use serde_json::Value;
 
 use super::failure_rate::{CONFIDENCE, FailureRate};
 use super::launcher::{FinishedRun, Place};
+use super::shrink::plan_to_repeat;
 use super::trials::{Build, Labs, Pool, Source, doubt};
 
 /// The runs on each build, if it is not known how often the finding recurs.
@@ -62,8 +63,7 @@ pub fn retest(
         RunFolder::open(&place.store, &finding.example.run)?,
         &finding.example.failure,
     );
-    // A recipe is repeated as it was when its failures were counted.
-    let (mut unchanged, original) = Plan::stored(&recorded, !finding.example.has_recipe)?;
+    let (mut unchanged, original) = plan_to_repeat(&recorded)?;
     unchanged.awaits = Some(failure.clone());
     let mut loaded = unchanged.loaded.clone();
     let has_other_parameters = !with.is_empty();
@@ -116,8 +116,8 @@ pub fn retest(
             .unwrap_or(runs_max);
         let estimate = super::estimate(&recorded, needed)?;
         pool.progress.log(&format!(
-            "{} of {} repetitions have failed so far; {estimate}",
-            before.failed, before.runs
+            "on build {}, {} of {} repetitions have failed; {estimate}",
+            finding.example.build, before.failed, before.runs
         ));
         retester.pass(needed, &mut retest)?;
         if retest.failed_in.is_none() {
@@ -149,9 +149,11 @@ impl Retester<'_> {
             {
                 self.count(ran, retest)?;
             }
-            self.pool
-                .progress
-                .log(&format!("{} of {needed} runs have passed", retest.passed));
+            if retest.failed_in.is_none() {
+                self.pool
+                    .progress
+                    .log(&format!("{} of {needed} runs have passed", retest.passed));
+            }
         }
         Ok(())
     }

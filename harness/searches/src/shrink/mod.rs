@@ -53,6 +53,29 @@ pub struct Shrunk {
     pub(crate) has_recipe: bool,
 }
 
+/// What is known of a [`RECIPE`], in a file beside it. Earlier releases did not write one.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct RecipeRecord {
+    pub(crate) failure: Failure,
+    /// True if no smaller plan was kept. The recipe is then the replay of its run, not that run's playbook.
+    pub(crate) is_replay: bool,
+    pub(crate) shrunk: Shrunk,
+}
+
+impl RecipeRecord {
+    pub(crate) const FILE: &str = "recipe.json";
+
+    pub(crate) fn read(run: &RunFolder) -> Option<Self> {
+        run.read_json(Self::FILE).ok()
+    }
+}
+
+/// The plan whose failures `shrink` has counted, and the run's results. For a run without a recipe, its replay.
+pub(crate) fn plan_to_repeat(run: &RunFolder) -> Result<(Plan, Results)> {
+    let is_replay = RecipeRecord::read(run).map_or(!run.file(RECIPE).is_file(), |it| it.is_replay);
+    Plan::stored(run, is_replay)
+}
+
 /// The purpose of the runs that shrink a recorded one.
 pub(crate) fn purpose(recorded: &RunFolder) -> String {
     format!("shrink {}", recorded.name())
@@ -91,17 +114,15 @@ pub fn shrink(
         folder,
         plan,
         results,
-        ..
+        failure,
     } = &search.smallest;
-    folder.write(RECIPE, &recipe(&search.smallest))?;
-    folder.hand_over();
     let mut struck: Vec<_> = results
         .faults
         .iter()
         .filter(|it| it.may_have_acted())
         .collect();
     struck.sort_by_key(|it| it.start_ns);
-    Ok(Shrunk {
+    let shrunk = Shrunk {
         run: folder.name(),
         size: size(plan, results),
         failed,
@@ -112,7 +133,16 @@ pub fn shrink(
             .collect(),
         is_unfinished: search.is_unfinished,
         has_recipe: true,
-    })
+    };
+    let record = RecipeRecord {
+        failure: failure.clone(),
+        is_replay: folder.name() == recorded.name(),
+        shrunk,
+    };
+    folder.write_json(RecipeRecord::FILE, &record)?;
+    folder.write(RECIPE, &recipe(&search.smallest))?;
+    folder.hand_over();
+    Ok(record.shrunk)
 }
 
 /// It names the user's system file and not the run's copy, so that it tests the next build.
@@ -319,9 +349,7 @@ pub fn size(plan: &Plan, results: &Results) -> String {
         .iter()
         .map(|load| load.clients.on(playbook.nodes))
         .sum();
-    // Faults that follow a cue take a time of their own.
-    let is_open = playbook.faults.iter().any(|it| it.when.from.is_some());
-    let time = (!is_open).then(|| format!("{}, ", playbook.time.total()));
+    let time = (!playbook.faults.are_open_ended()).then(|| format!("{}, ", playbook.time.total()));
     format!(
         "{}{}, {}, {} operations",
         time.unwrap_or_default(),

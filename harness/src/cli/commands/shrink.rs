@@ -1,7 +1,7 @@
 //! `ordeal shrink`: reduces a failing run to a smaller one that fails in the same way.
 
 use clap::Args;
-use ordeal_review::findings::RECIPE;
+use ordeal_review::findings::{self, RECIPE};
 use ordeal_runner::{Plan, Progress};
 use ordeal_searches::estimate;
 use ordeal_searches::shrink::{SearchLimits, shrink, size};
@@ -67,8 +67,14 @@ impl Shrink {
             (Exit::Valid, format!("before: {before}\nafter:  {size}"))
         };
         let recipe = place.store.join(run).join(RECIPE);
+        // The ID has the faults that a finding needs.
+        let finding = findings::is_id(&self.run).then(|| context.open_finding(&self.run).ok());
+        let renamed = finding.flatten().filter(|it| it.id != self.run);
+        let renamed = renamed.map_or_else(String::new, |it| {
+            format!("{} is now {} {}\n", self.run, it.id, it.title)
+        });
         let text = format!(
-            "{sizes}\nit failed again in {failed} of {repeated} runs; run `{}` to repeat it\n\n{}",
+            "{sizes}\n{renamed}it failed again in {failed} of {repeated} runs; run `{}` to repeat it\n\n{}",
             place.command_to_repeat("run", &recipe.to_string_lossy()),
             std::fs::read_to_string(&recipe)?.trim_end()
         );

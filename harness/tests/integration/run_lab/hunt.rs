@@ -47,6 +47,16 @@ fn a_hunt_finds_a_broken_invariant_and_resumes() {
         .exits(1)
         .json();
     assert_eq!(retest["before"]["failed"], 1, "{retest}");
+    let store = lab.folder.join("store");
+    let faults = |run: &Value, file| {
+        let file = store.join(run.as_str().unwrap()).join(file);
+        let plan = Plan::read(&file, &[].into(), Some(1)).unwrap();
+        serde_json::json!(plan.loaded.playbook.faults)
+    };
+    assert_eq!(
+        faults(&retest["failed_in"], "playbook.yaml"),
+        faults(&finding["smallest"]["run"], "recipe.yaml")
+    );
     for line in ["report", "report ./store"] {
         let no_run = lab.ordeal(line).exits(64).stderr;
         assert_contains(&no_run, &["run `ordeal runs` for a list"]);
