@@ -14,7 +14,7 @@ use ordeal_store::verdict::{Property, Results};
 use ordeal_store::{RunFolder, sweeps};
 use serde::Serialize;
 
-use crate::shrink::{self, Shrunk};
+use crate::shrink::{self, RecipeRecord, Shrunk};
 
 /// The runs of a store, each read once, and which of them belong to the hunt.
 #[derive(Default)]
@@ -31,6 +31,7 @@ struct StoredRun {
     path: String,
     purpose: Option<String>,
     occurrences: Vec<Occurrence>,
+    recipe: Option<RecipeRecord>,
     /// Each signature, with a pattern of `--known` that matches it.
     matches: BTreeSet<(String, String)>,
     /// Each signature that `--known` matches, with a later anomaly of its history that it does not.
@@ -56,11 +57,14 @@ pub(super) struct HuntFinding {
     pub(super) id: String,
     pub(super) title: String,
     pub(super) verdict: Verdict,
-    /// These two are from the first of `runs`.
+    /// That of the first of `runs`.
     pub(super) failure: Failure,
     pub(super) reason: String,
     /// True if `--known` matches it, or the list of known findings has it.
     pub(super) known: bool,
+    /// The build on which `retest` has found it fixed, unless it is back.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) fixed_in: Option<String>,
     /// The further anomalies of its histories that keep it from being known, because `--known` does not match them.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) uncovered: BTreeSet<String>,
@@ -70,6 +74,9 @@ pub(super) struct HuntFinding {
     #[serde(skip)]
     pub(super) seen: usize,
     pub(super) smallest: Option<Shrunk>,
+    /// True if the hunt need not shrink it any more.
+    #[serde(skip)]
+    is_shrunk: bool,
     /// The index of a finding that all its runs have too, and of which it seems to be a symptom.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) symptom_of: Option<usize>,
@@ -111,6 +118,7 @@ impl StoredRun {
             doubt: (results.verdict == Verdict::Unknown && !is_miss)
                 .then(|| results.reason().unwrap_or_default()),
             purpose: record.purpose,
+            recipe: RecipeRecord::read(&folder),
             matches,
             uncovered,
             is_miss,
@@ -234,25 +242,51 @@ impl StoreView {
             (is_own(path) || is_own(&shrunk.run))
                 && failure.signatures()[0] == first.failure.signatures()[0]
         });
+        let shrunk = shrunk
+            .map(|(_, (_, it))| it)
+            .min_by_key(|it| it.faults.len());
+        let recipe = self.latest_recipe(&finding, &first.build);
+        // The title is that of the example.
+        let told = if finding.verdict == first.failure.verdict() {
+            &finding.example
+        } else {
+            first
+        };
         let runs = seen
             .iter()
             .filter(|it| is_searched(it.1) == is_searched(first_run));
         Some(HuntFinding {
             verdict: first.failure.verdict(),
             failure: first.failure.clone(),
-            reason: first.reason.clone(),
+            reason: told.reason.clone(),
             known: (is_matched && uncovered.is_empty()) || finding.state == State::Known,
             uncovered,
             runs: runs.map(|it| it.1.path.clone()).collect(),
             seen: seen.len(),
-            smallest: shrunk
-                .map(|(_, (_, it))| it)
-                .min_by_key(|it| it.faults.len())
-                .cloned(),
+            is_shrunk: shrunk.is_some() || recipe.as_ref().is_some_and(|it| !it.is_unfinished),
+            smallest: recipe.or_else(|| shrunk.cloned()),
+            fixed_in: finding.fixed_in.filter(|_| finding.state == State::Fixed),
             symptom_of: None,
             id: finding.id,
             title: finding.title,
             only_with: finding.only_with,
+        })
+    }
+
+    /// Also one that `ordeal shrink` or another hunt has made.
+    fn latest_recipe(&self, finding: &findings::Finding, build: &str) -> Option<Shrunk> {
+        let mut of_build = finding
+            .occurrences
+            .iter()
+            .rev()
+            .filter(|it| it.build == build);
+        of_build.find_map(|it| {
+            let run = self.runs.get(&it.run)?;
+            let recipe = run.recipe.as_ref()?;
+            (recipe.failure.signatures()[0] == it.failure.signatures()[0]).then(|| Shrunk {
+                run: run.path.clone(),
+                ..recipe.shrunk.clone()
+            })
         })
     }
 
@@ -261,7 +295,7 @@ impl StoreView {
         let is_open = |it: &&HuntFinding| {
             it.verdict == Verdict::Invalid
                 && !it.known
-                && it.smallest.is_none()
+                && !it.is_shrunk
                 && it.symptom_of.is_none()
                 && self.searched.contains_key(&it.runs[0])
         };

@@ -144,6 +144,9 @@ impl Summary {
             clip(&finding.reason, REASON_BYTES_MAX)
         )?;
         writeln!(f, "  found in:   {}", many(finding.seen, "run"))?;
+        if let Some(build) = &finding.fixed_in {
+            writeln!(f, "  fixed in:   {build}")?;
+        }
         for it in self.findings.iter().filter(|it| it.symptom_of == Some(at)) {
             writeln!(f, "  with it:    {} {}", it.id, it.title)?;
         }
@@ -211,6 +214,9 @@ impl fmt::Display for Summary {
         }
         let pass = self.pass.as_ref().map(|it| format!(" {it}"));
         writeln!(f, "{}{}", self.headline(), pass.unwrap_or_default())?;
+        if self.store.runs > 0 && self.pass.iter().any(|it| it.percent < 100) {
+            writeln!(f, "The same command continues this hunt.")?;
+        }
         if let unknown @ 1.. = self.store.unknown.len() {
             let list = self.place.command_to_read("runs", "--verdict=unknown");
             writeln!(

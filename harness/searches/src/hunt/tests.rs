@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::*;
+use crate::shrink::RecipeRecord;
 
 struct Hunted {
     store: TempDir,
@@ -206,4 +207,25 @@ fn a_pattern_that_matches_the_first_anomaly_hides_no_later_one() {
             .exit(),
         Exit::Valid
     );
+}
+
+#[test]
+fn a_recipe_of_another_command_is_listed_and_only_an_unfinished_one_is_shrunk_again() {
+    for is_unfinished in [false, true] {
+        let mut hunted = Hunted::new(&["!torn", "!full"]);
+        let small = hunted.add("!torn", None);
+        let failure = Failure::of(&small.read_json("results.json").unwrap());
+        let shrunk = json!({"run": "", "size": "", "failed": 4, "repeated": 5, "is_unfinished": is_unfinished, "has_recipe": true});
+        let record = json!({"failure": failure, "is_replay": false, "shrunk": shrunk});
+        small.write_json(RecipeRecord::FILE, &record).unwrap();
+        let summary = hunted.summary(&[]);
+        assert_says(
+            &summary,
+            &["4 of 5 times", &format!("{}/recipe.yaml", small.name())],
+        );
+        assert_eq!(
+            hunted.view.open(&summary.findings).len(),
+            1 + usize::from(is_unfinished)
+        );
+    }
 }
