@@ -114,7 +114,7 @@ fn check_members(loaded: &Loaded, system: &System) -> Result<(), YamlError> {
         if let Fault::Membership(fault) = &entry.fault {
             let can = |change| members.is_some_and(|members| members.can(change));
             if let Some(change) = fault.needs().iter().find(|change| !can(**change)) {
-                return refuse(&path, &format!("how to {}", change.name()));
+                return refuse(&path, &format!("the change `{}`", change.name()));
             }
         }
         for (_, condition) in entry.when.conditions() {

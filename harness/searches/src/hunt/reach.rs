@@ -178,11 +178,16 @@ impl Reach {
     }
 
     /// Names the situations that no log has shown. Only episodes look for all of them.
-    pub(super) fn suggestion(&self) -> Option<String> {
+    pub(super) fn suggestion(&self, situations: &[Situation]) -> Option<String> {
+        let is_logged = |name: &String| {
+            situations
+                .iter()
+                .any(|it| it.name == *name && it.log.is_some())
+        };
         let unseen = self
             .situations
             .iter()
-            .filter(|it| it.1.runs == 0 && self.episodes > 0);
+            .filter(|it| it.1.runs == 0 && self.episodes > 0 && is_logged(it.0));
         let names = unseen
             .map(|it| it.0.clone())
             .reduce(|all, it| all + ", " + &it)?;
@@ -237,6 +242,11 @@ impl Guide for Reach {
 mod tests {
     use super::*;
 
+    fn situation(name: &str, log: Option<&str>) -> [Situation; 1] {
+        serde_json::from_value(serde_json::json!([{"name": name, "after": "nothing", "log": log}]))
+            .unwrap()
+    }
+
     #[test]
     fn only_episodes_show_that_a_situation_never_occurs() {
         let mut reach = Reach::default();
@@ -246,7 +256,11 @@ mod tests {
             has_no_episode: true,
             ..Reached::default()
         });
-        assert!(reach.suggestion().is_none());
+        assert!(
+            reach
+                .suggestion(&situation("election", Some("vote")))
+                .is_none()
+        );
     }
 
     #[test]
@@ -269,6 +283,12 @@ mod tests {
         assert!(empty > full && full > reach.weight("snapshot-taken", "kill"));
         assert_eq!(reach.recovery(3), Duration::from_secs(2));
         assert_eq!(reach.situations["election"].struck["kill"], 5);
-        assert!(reach.suggestion().unwrap().contains("as snapshot-taken:"));
+        let suggestion = |log| reach.suggestion(&situation("snapshot-taken", log));
+        assert!(
+            suggestion(Some("snapshot"))
+                .unwrap()
+                .contains("as snapshot-taken:")
+        );
+        assert_eq!(suggestion(None), None);
     }
 }

@@ -139,7 +139,7 @@ fn search_of(subject: &Subject, names: &[String]) -> Result<Search> {
         .collect();
     if let Some(name) = names.iter().find(|it| *it != "all" && !known.contains(it)) {
         bail!(
-            "this system has no scenario `{name}`; expected all, one of {}, or else only stages such as `scenes` or `scene:snapshot`",
+            "this system has no scenario `{name}`; expected all, one of {}, or else only stages: basics, sweep, scenes, scene:NAME, episodes",
             known.join(", ")
         );
     }

@@ -35,9 +35,11 @@ impl Hunter {
             .flat_map(|it| it.unconfirmed.clone())
             .collect();
         self.summary.suggestions = self.scenes.suggestions();
-        self.summary
-            .suggestions
-            .extend(self.summary.reach.suggestion());
+        let of_logs = self
+            .grammar
+            .as_ref()
+            .and_then(|it| self.summary.reach.suggestion(&it.situations));
+        self.summary.suggestions.extend(of_logs);
         let has_passes = Pass::ALL
             .iter()
             .any(|it| self.effort(*it) != Effort::default());

@@ -91,7 +91,10 @@ impl Scenes {
         let mut all = Vec::from_iter(by_need);
         all.sort_by_key(|it| Reverse(it.1.len()));
         all.into_iter()
-            .map(|(need, names)| format!("{}: {need}", names.join(", ")))
+            .map(|(need, names)| {
+                let noun = if names.len() == 1 { "scene" } else { "scenes" };
+                format!("{noun} {}: {need}", names.join(", "))
+            })
             .collect()
     }
 }

@@ -149,7 +149,7 @@ fn the_node_has_a_way_for_every_scene_but_the_upgrade() {
     let all = Scenes::new(&subject, &Grammar::new(&subject).unwrap().0, &[]).unwrap();
     let lacking = all.suggestions();
     assert!(
-        matches!(&lacking[..], [only] if only.starts_with("upgrade: needs")),
+        matches!(&lacking[..], [only] if only.starts_with("scene upgrade: needs")),
         "{lacking:?}"
     );
 }
