@@ -4,7 +4,6 @@ use std::borrow::Cow;
 
 use serde_json::Value;
 
-use super::statements::last_match;
 use crate::history::{ValueId, Values};
 
 #[derive(Clone, Debug, PartialEq)]
@@ -14,6 +13,16 @@ pub(in crate::history) enum Cell<'a> {
     Integer(i64),
     Text(&'a str),
     Other(Cow<'a, Value>),
+}
+
+/// What the last `*` of a pattern stands for. None if it has none, or does not match.
+pub(super) fn last_match<'a>(pattern: &str, text: &'a str) -> Option<&'a str> {
+    let (first, rest) = pattern.split_once('*')?;
+    let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
+    let inner = text.strip_prefix(first)?.strip_suffix(last)?;
+    middle
+        .split('*')
+        .try_fold(inner, |rest, part| Some(rest.split_once(part)?.1))
 }
 
 impl<'a> Cell<'a> {

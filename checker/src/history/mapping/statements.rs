@@ -5,7 +5,7 @@ use std::marker::PhantomData;
 
 use serde::de::{self, Deserialize, Deserializer, MapAccess, Visitor};
 
-use super::cell::Cell;
+use super::cell::{Cell, last_match};
 use super::names::{ROLES, Role};
 use crate::history::clock;
 use crate::history::question::Outcomes;
@@ -254,16 +254,6 @@ pub(super) fn scoped(field: &str, operation: &str) -> String {
 pub(super) fn is_about(name: &str, field: &str) -> bool {
     name.strip_prefix(field)
         .is_some_and(|it| it.is_empty() || it.starts_with(" of "))
-}
-
-/// What the last `*` of a pattern stands for. None if it has none, or does not match.
-pub(super) fn last_match<'a>(pattern: &str, text: &'a str) -> Option<&'a str> {
-    let (first, rest) = pattern.split_once('*')?;
-    let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
-    let inner = text.strip_prefix(first)?.strip_suffix(last)?;
-    middle
-        .split('*')
-        .try_fold(inner, |rest, part| Some(rest.split_once(part)?.1))
 }
 
 fn parse_role(meaning: &str) -> Result<Role, String> {
