@@ -49,7 +49,7 @@ pub struct Occurrence {
     #[serde(skip)]
     pub failure: Failure,
     #[serde(skip)]
-    title: String,
+    pub title: String,
     #[serde(skip)]
     system: String,
     #[serde(skip)]

@@ -59,6 +59,7 @@ pub(super) struct HuntFinding {
     pub(super) verdict: Verdict,
     /// That of the first of `runs`.
     pub(super) failure: Failure,
+    /// That of the first run that fits the title.
     pub(super) reason: String,
     /// True if `--known` matches it, or the list of known findings has it.
     pub(super) known: bool,
@@ -246,12 +247,11 @@ impl StoreView {
             .map(|(_, (_, it))| it)
             .min_by_key(|it| it.faults.len());
         let recipe = self.latest_recipe(&finding, &first.build);
-        // The title is that of the example.
-        let told = if finding.verdict == first.failure.verdict() {
-            &finding.example
-        } else {
-            first
-        };
+        // The runs of one finding can have different symptoms.
+        let told = seen
+            .iter()
+            .find(|it| it.0.title == finding.example.title)
+            .map_or(first, |it| it.0);
         let runs = seen
             .iter()
             .filter(|it| is_searched(it.1) == is_searched(first_run));
