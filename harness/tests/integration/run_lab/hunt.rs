@@ -110,7 +110,7 @@ fn a_generated_episode_passes_on_a_sound_node_and_says_what_it_has_reached() {
     let page = std::fs::read_to_string(lab.folder.join(summary["page"].as_str().expect("a page")));
     assert_contains(
         &page.expect("the page"),
-        &["0 findings in 1 run", "<th>comet</th>", ">never<"],
+        &["0 findings in 1 run", "<th>comet</th>", ">not recognised<"],
     );
 }
 
