@@ -336,7 +336,7 @@ fn blame_planted_calls() {
         let mut options = options(&format!("--model {model}"));
         options.bank.total = Some(4);
         let (mut blamed, mut attempts) = (0, 0);
-        while blamed < rounds(1000) {
+        while blamed < crate::drawn::histories() {
             attempts += 1;
             assert!(
                 attempts < 100 * (blamed + 10),

@@ -20,7 +20,7 @@ use crate::references::simulation::{self, Call, show};
 use generator::{draw, history, templates};
 
 /// The number of histories of each model.
-fn histories() -> u64 {
+pub(crate) fn histories() -> u64 {
     rounds(std::env::var_os("ORDEAL_LONG").map_or(250, |_| 1_000))
 }
 
