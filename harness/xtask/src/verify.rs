@@ -13,6 +13,9 @@ use crate::totals::Totals;
 /// test, the dependencies have the same features as in all other tests, and are not built again.
 const WITH_BUGS: &str = "--workspace --features ordeal-node/bugs --test simulation";
 
+/// Also builds the programs. A plain `cargo build` gives the dependencies other features, and so builds them again.
+const BUILD: &str = "test --no-run --workspace";
+
 /// The time that the tests of `cargo verify` may take on two idle cores. More is a warning and no failure,
 /// because machines differ.
 const BUDGET: Duration = Duration::from_secs(12 * 60);
@@ -44,7 +47,7 @@ pub(crate) fn verify(depth: Depth) -> bool {
         run("files for CI services", &mut script("check-workflows")),
         run("docs", cargo(docs).env("RUSTDOCFLAGS", "-D warnings")),
         run("build the broken node", &mut broken_node()),
-        run("build", &mut cargo("test --no-run --workspace")),
+        run("build", &mut cargo(BUILD)),
     ]);
     if is_root {
         outcomes.push(run("doctor", &mut ordeal("doctor --fix")));
@@ -109,7 +112,7 @@ pub(crate) fn quick() -> bool {
 pub(crate) fn manual() -> bool {
     let test = "test --workspace --test integration -- --ignored manual::";
     run("build the broken node", &mut broken_node()).ok
-        && run("build", &mut cargo("build --workspace")).ok
+        && run("build", &mut cargo(BUILD)).ok
         && run(
             "book",
             script("book").env("ORDEAL", binaries("debug").join("ordeal")),
@@ -121,7 +124,7 @@ pub(crate) fn manual() -> bool {
 
 /// `cargo verify upgrade`: upgrades a cluster of the last release, one node at a time.
 pub(crate) fn upgrade() -> bool {
-    run("build", &mut cargo("build --workspace")).ok
+    run("build", &mut cargo(BUILD)).ok
         && run("doctor", &mut ordeal("doctor --fix")).ok
         && run("upgrade", script("try-upgrade").arg(binaries("debug"))).ok
 }
@@ -135,7 +138,7 @@ pub(crate) fn containers() -> bool {
         )
         .ok
     };
-    run("build", &mut cargo("test --no-run --workspace")).ok
+    run("build", &mut cargo(BUILD)).ok
         && run("doctor", &mut ordeal("doctor --fix")).ok
         && ["docker", "kubernetes"].map(on) == [true; 2]
 }
