@@ -36,8 +36,11 @@ pub(super) fn check(
     {
         return withdrawn(report, &reason);
     }
-    if let (Some(reason), Verdict::Valid) = (&history.origin().unchecked, report.verdict) {
-        return withdrawn(report, &format!("no violation was found, but {reason}"));
+    if history.has_doubt(Doubt::Conditions) && report.verdict == Verdict::Valid {
+        return withdrawn(
+            report,
+            "no violation was found, but the conditions of some writes were not checked",
+        );
     }
     if history.has_doubt(Doubt::Clocks) && report.verdict == Verdict::Valid && uses_order(options) {
         return withdrawn(report, &two_clocks(history));

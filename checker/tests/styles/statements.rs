@@ -1,12 +1,22 @@
 //! Mappings that are true, and still leave something open.
 
 use ordeal_checker::Verdict::{self, Invalid, Unknown, Valid};
-use ordeal_checker::history::{Mapping, ReadOptions};
+use ordeal_checker::history::{Format, Mapping, ReadOptions};
 use serde_json::{Value, json};
 
+/// Also requires that a converted copy is only valid if the log is.
 fn verdict(text: &str, mapping: &Value) -> Verdict {
-    let mapping = serde_json::from_value(mapping.clone()).unwrap();
-    super::report(&[("log".into(), text.into())], &mapping).verdict
+    let mapping: Mapping = serde_json::from_value(mapping.clone()).unwrap();
+    let verdict = super::report(&[("log".into(), text.into())], &mapping).verdict;
+    if let Ok(read) = mapping.read(text.as_bytes(), ReadOptions::default()) {
+        let copy = super::copy(&read, Format::Jsonl);
+        let of_copy = ordeal_checker::check(&copy, &super::options()).verdict;
+        assert!(
+            of_copy != Valid || verdict == Valid,
+            "{verdict:?}, but its copy is {of_copy:?}:\n{text}"
+        );
+    }
+    verdict
 }
 
 #[test]

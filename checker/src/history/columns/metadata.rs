@@ -34,6 +34,8 @@ pub(crate) enum Doubt {
     Zeros,
     /// The durations are multiples of so many nanoseconds, and may have been rounded down.
     Durations(u64),
+    /// The conditions of some writes were left out. A violation stands without them, but `valid` does not.
+    Conditions,
 }
 
 /// How the times and the order of a history were obtained.

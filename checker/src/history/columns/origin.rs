@@ -24,8 +24,6 @@ pub(crate) struct Origin {
     pub(crate) answer_fields: Option<[String; 2]>,
     /// Answers that the mapping declares to be ordinary values.
     pub(crate) plain_answers: HashSet<String>,
-    /// Why some conditions were left out. A violation stands without them, but `valid` does not.
-    pub(crate) unchecked: Option<String>,
 }
 
 /// The file that has a line of several joined files, and the line within it.

@@ -12,7 +12,7 @@ use super::outcomes::Decision;
 use super::statements::{PUT_IF_ABSENT, WITH};
 use super::suspects::{PROOFS_MIN, is_explained};
 use crate::history::question::Outcomes;
-use crate::history::{History, Type, Unexpected};
+use crate::history::{Doubt, History, Type, Unexpected};
 
 impl Layout {
     /// `set with mode` or `set with mode=NX`, if the mapping tells such operations apart and the record has that field.
@@ -133,7 +133,8 @@ impl Mapper {
             history.note("a write that found no value is shown as a read of null".into());
         }
         if let Some((refusal, f)) = unexplained.first() {
-            history.origin_mut().unchecked = Some(format!(
+            history.doubt(Doubt::Conditions);
+            history.note(format!(
                 "{f:?} can end as `{refusal}`, and its condition is unknown: in a mapping, name it `cas` or `{PUT_IF_ABSENT}`, or \
                  write `fail` to leave the condition unchecked"
             ));

@@ -7,7 +7,7 @@ use super::Mapper;
 use super::names::{Kind, Role};
 use super::suspects::SAMPLE;
 use crate::history::question::Outcomes;
-use crate::history::{History, Type, Unexpected, ValueId};
+use crate::history::{Doubt, History, Type, Unexpected, ValueId};
 
 /// What the answers show about versions.
 #[derive(Default)]
@@ -172,7 +172,8 @@ impl Mapper {
             history.set_value(invocation, argument);
         }
         if let Some(reason) = known.reason.filter(|_| is_weakened) {
-            history.origin_mut().unchecked = Some(format!(
+            history.doubt(Doubt::Conditions);
+            history.note(format!(
                 "on some keys, each cas was checked as a plain write: {reason}"
             ));
         }
