@@ -140,3 +140,29 @@ fn a_stray_field_does_not_hide_a_violation() {
     let fields = [Some(1), Some(1), None, Some(2)].map(|value| json!({"value": value, "rack": 1}));
     assert_eq!(write_and_read(fields.each_ref()).verdict, Verdict::Invalid);
 }
+
+#[test]
+fn a_copy_keeps_its_doubts_on_disk() {
+    let write_key = |key: u64| format!("1,write,{key},5,{},{},ok,\n", 2 * key + 1, 2 * key + 2);
+    let writes: String = (0..4000).map(write_key).collect();
+    let log =
+        format!("client,op,key,value,start,end,status,error\n{writes}1,read,1,5,9001,9002,ok,\n");
+    for (last, expected) in [
+        ("1,read,0,5,9005,9006,ok,", Verdict::Valid),
+        ("1,read,0,6,9005,9006,ok,", Verdict::Invalid),
+        ("1,read,0,,9005,9006,failed,E_ZORP", Verdict::Unknown),
+        (
+            "2,write,0,,9003,9004,timeout,\n1,read,0,6,9005,9006,ok,",
+            Verdict::Unknown,
+        ),
+    ] {
+        let original = crate::read_text(&format!("{log}{last}\n"));
+        assert_eq!(check(&original, &options("")).verdict, expected, "{last}");
+        for format in [Format::Jsonl, Format::Blocks] {
+            let mut copy = Vec::new();
+            write(&original, &mut copy, format).unwrap();
+            let report = from_disk(&mut copy.as_slice(), options(""), 100_000);
+            assert_eq!(report.verdict, expected, "{last}: {:?}", report.reason);
+        }
+    }
+}

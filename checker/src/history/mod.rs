@@ -21,7 +21,7 @@ pub(crate) mod steps;
 mod values;
 
 pub use calls::{Call, Calls, Outcome};
-pub(crate) use columns::{Doubt, Extent, TimeUnit};
+pub(crate) use columns::{Doubt, Extent, Marks, TimeUnit};
 pub use columns::{History, Row};
 use error::Unexpected;
 pub use error::{HistoryError, ReadError};

@@ -19,7 +19,8 @@ use std::time::Instant;
 
 use serde_json::{Map, Value};
 
-use crate::history::{History, Mapping, Process, ReadError, ReadOptions, Type};
+use crate::history::mapping::is_explained;
+use crate::history::{History, Mapping, Marks, Process, ReadError, ReadOptions, Type};
 use crate::model::Model;
 use crate::model::options::Options;
 use crate::models::AUTOMATIC;
@@ -122,6 +123,22 @@ pub fn check_mapped(
     })
 }
 
+/// What a history has besides the ops that buckets keep.
+#[derive(Default)]
+struct Dropped {
+    /// An unknown field; if possible, one whose name does not explain it.
+    field: Option<String>,
+    marks: Marks,
+}
+
+impl Dropped {
+    fn collect(&mut self, part: &History) {
+        let fields = part.ignored_fields().chain(self.field.as_deref());
+        self.field = fields.min_by_key(|it| is_explained(it)).map(str::to_owned);
+        self.marks.collect(part);
+    }
+}
+
 fn read_and_check(
     source: Source<'_>,
     mapping: &Mapping,
@@ -136,7 +153,7 @@ fn read_and_check(
         .unwrap_or(usize::MAX);
     let mut routers: Vec<Router> = tasks.iter().map(|_| Router::default()).collect();
     let mut notes: Vec<String> = Vec::new();
-    let mut dropped_field: Option<String> = None;
+    let mut dropped = Dropped::default();
     // The model that the first part suggests, for tasks that name none.
     let mut choice = None;
     let needs_choice = tasks.iter().any(|task| task.options.model == AUTOMATIC);
@@ -159,9 +176,7 @@ fn read_and_check(
             if needs_choice {
                 choice.get_or_insert_with(|| choice::choose(&part, needs_levels, None));
             }
-            if let Some(name) = part.ignored_fields().next() {
-                dropped_field = Some(name.to_owned());
-            }
+            dropped.collect(&part);
             let part = Arc::new(part);
             for (number, router) in routers.iter_mut().enumerate() {
                 let rows = (0..part.len()).filter(|&row| {
@@ -186,8 +201,7 @@ fn read_and_check(
     notes.push("the history is large: it was checked key by key from disk".into());
     let mut reports = Vec::new();
     for ((buckets, router), task) in all.into_iter().zip(&routers).zip(tasks) {
-        let check =
-            |options| check_buckets(buckets, router, options, deadline, dropped_field.as_deref());
+        let check = |options| check_buckets(buckets, router, options, deadline, &dropped);
         let name = task.options.model.name;
         let mut report = match choice.as_ref().filter(|_| task.options.model == AUTOMATIC) {
             None => check(task.options.clone())?,
@@ -212,7 +226,7 @@ fn check_buckets(
     router: &Router,
     options: Options,
     deadline: Option<Instant>,
-    dropped_field: Option<&str>,
+    dropped: &Dropped,
 ) -> Result<Report, ReadError> {
     const OPS_PER_BUDGET: usize = 10_000_000;
     let Options { model, budget, .. } = options;
@@ -232,11 +246,14 @@ fn check_buckets(
         processes: None,
     };
     let mut crosses_keys: Option<String> = None;
-    let mut doubtful_field = dropped_field;
+    let mut doubtful_field = dropped.field.as_deref();
+    let mut is_free_form = false;
     let mut evidence = Evidence::default();
     buckets.visit(budget.available_bytes() as usize, deadline, &mut |bucket| {
         let report = match bucket {
-            Ok((history, held)) => {
+            Ok((mut history, held)) => {
+                dropped.marks.apply(&mut history);
+                is_free_form = history.origin().is_free_form;
                 task.options.budget.memory_bytes = budget.memory_bytes.saturating_sub(held as u64);
                 let report = task.check(&history, deadline);
                 evidence.add(&model, &history, &task.options.initial);
@@ -260,9 +277,15 @@ fn check_buckets(
         let reason = format!("the model {model} does not understand {unknown}");
         return Ok(total.without_verdict(reason));
     }
-    if let Some(name) = doubtful_field.filter(|_| total.verdict == Verdict::Invalid) {
+    let unexplained = dropped
+        .field
+        .as_deref()
+        .filter(|it| is_free_form && total.verdict != Verdict::Unknown && !is_explained(it));
+    if let Some(name) = unexplained.or(doubtful_field.filter(|_| total.verdict == Verdict::Invalid))
+    {
+        let verdict = total.verdict.name();
         return Ok(total.without_verdict(format!(
-            "the history is invalid if its field `{name}` does not matter, which a check from disk \
+            "the history is {verdict} if its field `{name}` does not matter, which a check from disk \
              cannot tell; remove the field, or raise the memory budget"
         )));
     }

@@ -148,9 +148,8 @@ pub(super) fn unrelated_answers(
             _ => {}
         }
     }
-    let has = |role| origin.fields.iter().any(|it| it.1 == Some(role));
     // A system can lose everything, so answers of null only count if the real ones may be in another field.
-    if has("output") || (has("value") && !has("outcome")) {
+    if origin.names_answers() {
         reads.retain(|it| !it.1.is_null());
     }
     let &(row, answer) = reads

@@ -120,6 +120,23 @@ fn a_copy_keeps_the_open_questions() {
     );
 }
 
+#[test]
+fn a_copy_keeps_what_the_mapping_says() {
+    for_all(
+        rounds(1000) / 25,
+        Style::random,
+        0..40,
+        |files, mapping, verdict| {
+            let history = mapping.read_files(files, ReadOptions::default()).unwrap();
+            require(
+                &check(&copy(&history, Format::Jsonl), &options()),
+                &[verdict],
+                "as a copy",
+            )
+        },
+    );
+}
+
 /// In a shorter history, a field may look like a key or a status by chance.
 #[test]
 fn harmless_fields_change_no_verdict() {

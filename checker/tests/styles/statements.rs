@@ -4,7 +4,7 @@ use ordeal_checker::Verdict::{self, Invalid, Unknown, Valid};
 use ordeal_checker::history::{Format, Mapping, ReadOptions};
 use serde_json::{Value, json};
 
-/// Also requires that a converted copy is only valid if the log is.
+/// Also requires that a converted copy has the same verdict.
 fn verdict(text: &str, mapping: &Value) -> Verdict {
     let mapping: Mapping = serde_json::from_value(mapping.clone()).unwrap();
     let verdict = super::report(&[("log".into(), text.into())], &mapping).verdict;
@@ -12,7 +12,7 @@ fn verdict(text: &str, mapping: &Value) -> Verdict {
         let copy = super::copy(&read, Format::Jsonl);
         let of_copy = ordeal_checker::check(&copy, &super::options()).verdict;
         assert!(
-            of_copy != Valid || verdict == Valid,
+            of_copy == verdict,
             "{verdict:?}, but its copy is {of_copy:?}:\n{text}"
         );
     }

@@ -2,17 +2,10 @@
 //! times can be trusted.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{History, Sparse};
 use crate::history::values::ValueId;
-use crate::history::{Op, Process, Type, name};
-
-/// The function of the op that names a part of the recording that was not understood.
-const UNREAD: &str = "not-understood";
-
-/// The function of the op that keeps a [`Doubt`] in a copy.
-const DOUBT: &str = "in-doubt";
 
 /// Something that a recording leaves open. A verdict must hold whichever way it was meant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,8 +19,6 @@ pub(crate) enum Doubt {
     Ties,
     /// Only in copies of version 0.2: an `info` with the value `false` may also be a failure, or an answer.
     Failures,
-    /// Only in copies: unknown fields or odd answers may matter, although the copy has Jepsen's `type`.
-    Fields,
     /// The starts and the ends seem to be from different clocks.
     Clocks,
     /// A read of `0` or `""` may have found no value.
@@ -181,28 +172,6 @@ impl History {
         self.doubts.contains(&doubt)
     }
 
-    /// Takes the doubts of a copy out of its ops.
-    pub(in crate::history) fn restore_doubts(&mut self) {
-        if self.functions.iter().all(|f| f != DOUBT) {
-            return;
-        }
-        let mut marks = Vec::new();
-        *self = self.filtered(|op| {
-            let is_mark = op.f == DOUBT && op.process == Process::Nemesis;
-            marks.extend(is_mark.then(|| op.value.clone()));
-            !is_mark
-        });
-        for mark in marks {
-            match Doubt::deserialize(&mark) {
-                Ok(Doubt::Failures) => self.restore_failures(),
-                Ok(Doubt::Fields) => self.origin_mut().is_free_form = true,
-                Ok(doubt) => self.doubt(doubt),
-                Err(_) if self.restore_questions(&mark).is_some() => {}
-                Err(_) => self.add_unread(format!("an op {DOUBT:?} of the nemesis")),
-            }
-        }
-    }
-
     /// See [`Doubt::Durations`].
     pub(crate) fn rounding_ns(&self) -> Option<u64> {
         self.doubts.iter().find_map(|doubt| match doubt {
@@ -223,42 +192,6 @@ impl History {
             None => self.unread = Some(what),
             Some(_) => self.note(format!("{what} is not understood either")),
         }
-    }
-
-    /// The first part of the recording that was not understood, and may change the verdict.
-    pub(crate) fn unread(&self) -> Option<String> {
-        self.unread.clone().or_else(|| {
-            self.functions().iter().find(|f| *f == UNREAD)?;
-            let mark = self
-                .rows()
-                .find(|op| op.f == UNREAD && op.process == Process::Nemesis)?;
-            Some(name(self.values.value(mark.value)))
-        })
-    }
-
-    /// Ops that keep the doubts, the open questions and [`History::unread`] in a copy, whatever its format.
-    pub(in crate::history) fn marks(&self, has_odd_answers: bool) -> Option<History> {
-        let has_unknown = self.origin.is_free_form && !self.ignored_fields.is_empty();
-        let fields = (has_odd_answers || has_unknown).then_some(Doubt::Fields);
-        let doubts = self.doubts.iter().chain(&fields).map(|it| json!(it));
-        let doubts = doubts.chain(self.questions_as_json()).map(|it| (DOUBT, it));
-        let marks = self
-            .unread
-            .iter()
-            .map(|it| (UNREAD, json!(it)))
-            .chain(doubts);
-        let last = self.len().checked_sub(1).map(|row| self.op(row));
-        let (index, time) = last.map_or((0, 0), |it| (it.index.saturating_add(1), it.time));
-        let op = |((f, value), number)| Op {
-            index: index.saturating_add(number),
-            time,
-            process: Process::Nemesis,
-            ..Op::new(0, Type::Info, f, value)
-        };
-        let mut mark: History = marks.zip(0..).map(op).collect();
-        mark.is_without_real_time = self.is_without_real_time;
-        mark.timing.clone_from(&self.timing);
-        (!mark.is_empty()).then_some(mark)
     }
 
     /// The unknown fields of an op that a copy keeps: all but those that would clash with its numbers or

@@ -1,5 +1,6 @@
 //! A history in columns.
 
+mod marks;
 mod metadata;
 mod origin;
 mod sparse;
@@ -11,6 +12,7 @@ use serde_json::Value;
 use super::error::Unexpected;
 use super::op::{Op, Process, Type};
 use super::values::{ValueId, Values, name};
+pub(crate) use marks::Marks;
 use metadata::Timing;
 pub(crate) use metadata::{Doubt, TimeUnit};
 use origin::Origin;

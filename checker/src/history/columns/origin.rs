@@ -1,9 +1,10 @@
 //! The link between a history and the user's files: the line of each op, and the open questions.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hashbrown::{HashMap, HashSet};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{History, Sparse};
@@ -24,6 +25,43 @@ pub(crate) struct Origin {
     pub(crate) answer_fields: Option<[String; 2]>,
     /// Answers that the mapping declares to be ordinary values.
     pub(crate) plain_answers: HashSet<String>,
+    /// In a copy, which has no `fields`: [`Origin::names_answers`] of the recording.
+    named_answers: bool,
+}
+
+/// What a copy keeps of a free-form recording, so that it is checked in the same way although it has Jepsen's `type`.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct FreeForm {
+    names_answers: bool,
+    plain_answers: BTreeSet<String>,
+}
+
+const FREE_FORM: &str = "free-form";
+
+impl Origin {
+    /// False if the answers of reads may be in a field with another role.
+    pub(crate) fn names_answers(&self) -> bool {
+        let has = |role| self.fields.iter().any(|it| it.1 == Some(role));
+        self.named_answers || has("output") || (has("value") && !has("outcome"))
+    }
+
+    pub(super) fn free_form_as_json(&self) -> Option<Value> {
+        let kept = || FreeForm {
+            names_answers: self.names_answers(),
+            plain_answers: self.plain_answers.iter().cloned().collect(),
+        };
+        self.is_free_form.then(|| json!({ FREE_FORM: kept() }))
+    }
+
+    /// The reverse of [`Origin::free_form_as_json`]. None for any other value.
+    pub(super) fn restore_free_form(&mut self, json: &Value) -> Option<()> {
+        let kept = FreeForm::deserialize(json.get(FREE_FORM)?).ok()?;
+        self.is_free_form = true;
+        self.named_answers = kept.names_answers;
+        self.plain_answers.extend(kept.plain_answers);
+        Some(())
+    }
 }
 
 /// The file that has a line of several joined files, and the line within it.

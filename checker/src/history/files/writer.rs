@@ -7,7 +7,6 @@ use std::path::Path;
 use super::reader::Format;
 use crate::history::History;
 use crate::history::formats::{blocks, edn, jsonl};
-use crate::history::mapping::odd_answers;
 
 /// Writes a history to a file, one part after another.
 pub struct Writer {
@@ -104,7 +103,7 @@ fn write_part(
             ));
         }
     }
-    if let Some(mark) = part.marks(!odd_answers(part).is_empty()) {
+    if let Some(mark) = part.marks() {
         write_part(&mark, &mut output, format, false)?;
     }
     output.flush()
