@@ -41,23 +41,25 @@ pub(super) fn check(history: &History, model: &Model, check: Check) -> Report {
         return check_declared(history, model, meaning, check);
     }
     let report = check_guessed(history, model, check);
-    match possible_refusal(history, model, report.verdict, check) {
-        Some(call) => report.without_verdict(format!(
+    match with_refusals(history, model, report.verdict, check) {
+        Some((call, other)) if other.verdict != report.verdict => report.without_verdict(format!(
             "the verdict depends on whether {} took effect: use --answers applied if 1 or \"yes\" says \
              so and 0 or \"no\" does not, or --answers ignored if all of them did",
             describe(history, call)
         )),
-        None => report,
+        // Only this proof holds whether or not those calls took effect. Jepsen's `ok` says that they did.
+        Some((_, other)) if other.verdict == Verdict::Invalid && history.origin().is_free_form => other,
+        _ => report,
     }
 }
 
-/// A call whose answer may be a refusal, if the verdict depends on such calls.
-fn possible_refusal(
+/// The first call whose answer may be a refusal, and the report if such calls are read in the other way.
+fn with_refusals(
     history: &History,
     model: &Model,
     verdict: Verdict,
     check: Check,
-) -> Option<Call> {
+) -> Option<(Call, Report)> {
     let ids = history.value_column();
     let is_conditional = |function: usize| {
         let operation = model.operation(&history.functions()[function]);
@@ -90,7 +92,8 @@ fn possible_refusal(
         }
         Verdict::Unknown => return None,
     };
-    (check(&other, false).verdict != verdict).then_some(first)
+    let explain = verdict == Verdict::Invalid && history.origin().is_free_form;
+    Some((first, check(&other, explain)))
 }
 
 fn check_guessed(history: &History, model: &Model, check: Check) -> Report {
@@ -305,7 +308,8 @@ fn note(history: &History, writes: &[Writes], meaning: Answers) -> String {
             format!("{old} (checked as {new})")
         })
     });
-    let names: Vec<String> = names.collect();
+    let mut names: Vec<String> = names.collect();
+    names.dedup();
     if names.is_empty() {
         return format!("no write has an answer that could be its {meaning}");
     }

@@ -1,10 +1,12 @@
 //! Recordings that have their answers or their arguments in a field that is not known, such as `"got"`.
 
-use hashbrown::HashSet;
+use hashbrown::{HashMap, HashSet};
+use serde_json::Value;
 
 use super::key_field::POSSIBLE_KEYS;
 use super::questions::{QUESTIONS, is_initial};
 use crate::history::mapping::{Kind, is_explained, written_value};
+use crate::history::operation::abridged;
 use crate::history::question::{ADVICE, quoted};
 use crate::history::{History, Process, Type, ValueId, name};
 use crate::model::Model;
@@ -105,7 +107,7 @@ pub(super) fn doubt(
     })
 }
 
-/// The reason to doubt a violation if none of many reads has returned a value that was written to its key.
+/// The reason to doubt a violation if reads and writes seem to spell their values or their keys differently.
 pub(super) fn unrelated_answers(
     history: &History,
     options: &Options,
@@ -129,6 +131,16 @@ pub(super) fn unrelated_answers(
             "many reads return values of other keys than their own, such as {key} ({}), which nobody writes; in a mapping, \
              `url.path: key` leaves out the parameters of a URL",
             history.place(row)
+        ));
+    }
+    if let Some(rows) = part_of_an_argument(history, &kinds) {
+        let [part, whole] = rows.map(|row| {
+            let op = history.op(row);
+            format!("{} {} ({})", op.f, abridged(&op.value), history.place(row))
+        });
+        return Some(format!(
+            "{part} has a value that nobody wrote, but that is a part of {whole}; a mapping names a part of a field as in \
+             `args.0: input`"
         ));
     }
     let (mut written, mut reads) = (HashSet::new(), Vec::new());
@@ -163,6 +175,54 @@ pub(super) fn unrelated_answers(
         history.values().json(answer),
         history.place(row)
     ))
+}
+
+/// A read or a `cas` that returns or expects what was only written within a list or an object, and that write.
+fn part_of_an_argument(history: &History, kinds: &[Kind]) -> Option<[usize; 2]> {
+    let ops = || {
+        history
+            .rows()
+            .enumerate()
+            .map(|(row, op)| (row, op, kinds[history.function_of(row)]))
+    };
+    let writes = || ops().filter(|(_, op, kind)| op.type_ == Type::Invoke && *kind != Kind::Read);
+    // The argument of a `cas` is itself a list.
+    writes().find(|(_, op, kind)| {
+        let json = history.values().json_bytes(op.value).unwrap_or_default();
+        json.iter()
+            .skip(usize::from(*kind == Kind::Cas))
+            .any(|it| b"[{".contains(it))
+    })?;
+    let side = |value: ValueId, kind: Kind, at: usize| {
+        let pair = history.values().pair(value).filter(|_| kind == Kind::Cas);
+        pair.map_or_else(|| history.values().value(value), |mut it| it[at].take())
+    };
+    let (mut written, mut parts) = (HashSet::new(), HashMap::new());
+    for (row, op, kind) in writes() {
+        let value = side(op.value, kind, 1);
+        let inner: Vec<&Value> = match &value {
+            Value::Array(items) => items.iter().collect(),
+            Value::Object(fields) => fields.values().collect(),
+            _ => Vec::new(),
+        };
+        for part in inner.into_iter().filter(|it| !it.is_null()) {
+            parts.entry(name(part.clone())).or_insert(row);
+        }
+        written.insert(name(value));
+    }
+    let mut observations = ops().filter(|(_, op, kind)| {
+        matches!(
+            (op.type_, kind),
+            (Type::Ok, Kind::Read) | (Type::Invoke, Kind::Cas)
+        )
+    });
+    observations.find_map(|(row, op, kind)| {
+        let found = name(side(op.value, kind, 0));
+        Some([
+            row,
+            *parts.get(&found).filter(|_| !written.contains(&found))?,
+        ])
+    })
 }
 
 /// A read of a key that nobody writes, if many such reads return values that were written. Reads may spell their keys differently.

@@ -356,3 +356,60 @@ fn a_system_that_loses_every_write_is_still_invalid() {
         assert_eq!(ordeal_checker::check(&history, &options).verdict, Invalid);
     }
 }
+
+#[test]
+fn a_missing_field_may_be_the_only_sign_of_a_refusal() {
+    for (of_all, of_success) in [("", "true"), ("#", "#")] {
+        let row = |at: u64, op: &str, cell: &str| {
+            format!(
+                "1,{op},{},{},OK,{}\n",
+                2 * at,
+                2 * at + 1,
+                cell.replace('#', &at.to_string())
+            )
+        };
+        let mut log = "client,op,value,old,start,end,status,zap\n".to_owned();
+        for value in 1..9 {
+            log += &row(2 * value, &format!("write,{value},"), of_all);
+            log += &row(2 * value + 1, &format!("read,{value},"), of_all);
+        }
+        log += &row(20, "cas,9,8", of_success);
+        let with = |last: String| verdict(&(log.clone() + &last), &json!({}));
+        assert_eq!(with(row(21, "cas,7,3", "")), Unknown);
+        assert_eq!(
+            with(row(21, "cas,7,3", "") + &row(22, "read,2,", of_all)),
+            Invalid
+        );
+    }
+}
+
+#[test]
+fn a_list_of_arguments_is_not_taken_for_the_written_value() {
+    let sound = r#"{"client": 1, "start": 1, "end": 2, "op": "write", "args": [5]}
+{"client": 1, "start": 3, "end": 4, "op": "cas", "args": [5, 6], "result": true}
+{"client": 1, "start": 5, "end": 6, "op": "read", "result": 6}
+"#;
+    assert_eq!(
+        verdict(sound, &json!({"fields": {"args": "input"}})),
+        Unknown
+    );
+    let stale = sound.replace(r#""result": 6"#, r#""result": 5"#);
+    let mapping = json!({"fields": {"args.0": "input", "args.1": "new"}});
+    assert_eq!(
+        [sound, &stale].map(|it| verdict(it, &mapping)),
+        [Valid, Invalid]
+    );
+}
+
+#[test]
+fn a_proof_does_not_rest_on_a_cas_that_may_have_been_refused() {
+    let log = "client,op,key,input,old,output,start,end\n1,write,a,5,,,1,2\n1,cas,a,6,5,true,3,4\n1,cas,a,7,4,6,5,6\n\
+               1,write,b,1,,,7,8\n1,write,b,2,,,9,10\n1,read,b,,,1,11,12\n";
+    let report = ordeal_checker::check(&crate::read_text(log), &ordeal_checker::Options::default());
+    assert_eq!(report.verdict, Invalid);
+    let reason = report.reason.unwrap();
+    assert!(
+        reason.contains("key \"b\"") && !reason.contains("more key"),
+        "{reason}"
+    );
+}

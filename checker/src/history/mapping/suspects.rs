@@ -269,6 +269,30 @@ impl Column<'_> {
         }
     }
 
+    /// The conditional operations that lack a field which others of their name have. That may be the only sign of a refusal, as
+    /// encoders leave out `false`, and a refusal has no new version. A field that reads lack at random is no such sign.
+    fn possible_refusals(&self, proofs: &Proofs) -> Vec<(u32, Outcomes)> {
+        let is_blank = |row: u32| self.is_blank(self.at(row));
+        let blank_reads = proofs.reads.iter().filter(|it| is_blank(**it)).count();
+        if (1..proofs.reads.len()).contains(&blank_reads) {
+            return Vec::new();
+        }
+        let unanswered = self.completions.iter().filter(|it| {
+            let answer = self.history.value_column()[it.row as usize];
+            it.kind.is_conditional()
+                && matches!(it.basis, Basis::Assumed | Basis::Affirmed)
+                && (answer.is_null() || answer == it.argument)
+        });
+        let (blank, set): (Vec<u32>, Vec<u32>) =
+            unanswered.map(|it| it.row).partition(|it| is_blank(*it));
+        let function = |row: &u32| self.history.function_of(*row as usize);
+        let have_it = LazyCell::new(|| set.iter().map(function).collect::<HashSet<_>>());
+        let lacking = blank.iter().filter(|it| have_it.contains(&function(it)));
+        lacking
+            .map(|&it| (it, Outcomes::OK | Outcomes::UNKNOWN))
+            .collect()
+    }
+
     /// The operations that a field of free text describes with a usual word for a failure.
     fn described_failures(&self, proofs: &Proofs) -> Vec<(u32, Outcomes)> {
         let mut known = vec![None; self.history.values().len()];
@@ -353,6 +377,7 @@ fn questions(history: &History, completions: &[Completion]) -> Vec<(Question, Ve
                     .filter_map(|it| Some((it.row, column.outcomes(*it, &successes)?))),
             );
         }
+        open.extend(column.possible_refusals(&sample));
         let mut numbers = HashMap::new();
         for (row, outcomes) in open {
             let number = *numbers
