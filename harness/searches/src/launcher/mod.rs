@@ -1,5 +1,6 @@
 //! The [`Launcher`], through which every command starts its runs.
 
+mod interrupt;
 mod kept_data;
 mod services;
 
@@ -8,7 +9,7 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::Context as _;
@@ -17,7 +18,6 @@ use ordeal_control::cluster::{self, Cluster, Kind, lab};
 use ordeal_control::digest::sha256;
 use ordeal_control::lock::{ClusterLock, LockError, Use};
 use ordeal_control::runtime::runtime;
-use ordeal_control::signals;
 use ordeal_control::stderr::note;
 use ordeal_control::{Control, packages, programs};
 use ordeal_operator::{history, takeover};
@@ -25,20 +25,17 @@ use ordeal_playbook::{FaultEntry, Playbook};
 use ordeal_review::report::{Report, shell_word};
 use ordeal_runner::{Cause, Ending, Plan, Progress, RunContext};
 use ordeal_store::RunFolder;
-use ordeal_store::exit::{Exit, UsageError};
+use ordeal_store::exit::UsageError;
 use ordeal_store::verdict::failure::Failure;
 use ordeal_system::{Services, System};
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
+pub use self::interrupt::is_interrupted;
 use self::services::RunningServices;
 
 /// The size of the separate disk of each node, for faults that need one.
 const DISK_MB: u32 = 512;
-
-/// The signal that has interrupted this command. A lab that is still starting must learn of it too.
-static INTERRUPT: LazyLock<watch::Sender<Option<&'static str>>> =
-    LazyLock::new(watch::Sender::default);
 
 /// The cluster is in use. Unlike the lock's own error, this does not get the exit code of an invalid run.
 #[derive(Debug, thiserror::Error)]
@@ -294,7 +291,7 @@ impl Launcher {
             history::note_tests(&control).await;
             anyhow::Ok(lock)
         })?;
-        runtime.spawn(listen());
+        interrupt::listen()?;
         Ok(Self {
             place: place.clone(),
             progress,
@@ -395,7 +392,7 @@ impl Launcher {
 
     /// Waits for a signal or for the limit, and names it.
     async fn interruption(&self) -> &'static str {
-        let mut signals = INTERRUPT.subscribe();
+        let mut signals = interrupt::subscribe();
         let limit = async {
             let mut limit = self.limit.clone()?;
             loop {
@@ -447,11 +444,6 @@ impl Launcher {
     }
 }
 
-/// True once the user has interrupted this command.
-pub fn is_interrupted() -> bool {
-    INTERRUPT.borrow().is_some()
-}
-
 /// Applies a change to the playbook. Returns `None` if the result is not valid.
 pub fn changed(plan: &Plan, change: impl FnOnce(&mut Playbook)) -> Option<Plan> {
     let mut loaded = plan.loaded.clone();
@@ -486,24 +478,4 @@ pub fn lab_name(selector: &str) -> Option<&str> {
 pub struct FinishedRun {
     pub folder: RunFolder,
     pub report: Report,
-}
-
-/// Handles signals. The first one ends the run in an orderly way, the third one exits immediately.
-async fn listen() {
-    let mut signals = signals::listen();
-    for times in 1.. {
-        let Some(signal) = signals.recv().await else {
-            return;
-        };
-        let is_known = INTERRUPT.send_replace(Some(signal)).is_some();
-        match times {
-            1 if is_known => {}
-            1 => note("interrupted: healing faults, then checking the history so far"),
-            2 => note("still healing faults; press Ctrl-C again to exit without healing"),
-            _ => {
-                ordeal_system::child::kill_all();
-                std::process::exit(Exit::Harness as i32)
-            }
-        }
-    }
 }

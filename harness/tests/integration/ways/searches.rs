@@ -1,5 +1,8 @@
 //! Sweeps of three nodes and in several labs, a bisection, and the hunts of the gallery.
 
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
+
 use nix::sys::signal::Signal;
 use ordeal_store::RunFolder;
 use serde_json::Value;
@@ -186,4 +189,28 @@ fn a_series_of_hunts_finds_a_planted_bug_and_is_resumed() {
         &["| local-clock |", run],
     );
     assert_eq!(lab.ordeal(line).exits(0).json(), first);
+}
+
+#[test]
+fn a_signal_between_two_hunts_ends_their_series() {
+    if !has_root() {
+        return;
+    }
+    if !built("ordeal-node-bugs").is_file() {
+        return skip("ordeal-node-bugs is not built");
+    }
+    let lab = Lab::new("gallery-signal");
+    let mut command = lab.ordeal("gallery --planted local-clock lease-forever joint-skipped --hunt 1s --scenario basics --seed 1");
+    let mut series = command.stderr(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(series.stderr.take().unwrap())
+        .lines()
+        .map(Result::unwrap);
+    assert!(lines.any(|it| it.contains("hunt 2 of 3")));
+    signal(&series, Signal::SIGINT);
+    let rest: String = lines.collect();
+    series.wait().unwrap();
+    assert!(
+        rest.contains("interrupted") && !rest.contains("hunt 3 of 3"),
+        "{rest}"
+    );
 }
