@@ -70,6 +70,8 @@ pub(crate) fn how_often(run: &Path, failure: &Failure) -> String {
     let runs = recurrence(run, failure);
     match (runs.iter().filter(|it| **it).count(), runs.len()) {
         (_, 0 | 1) => "These steps were tried once.".to_owned(),
-        (failed, all) => format!("It occurred in {failed} of {all} runs with these steps."),
+        (failed, all) => {
+            format!("It occurred in {failed} of {all} runs with these steps, counting the first.")
+        }
     }
 }

@@ -119,7 +119,8 @@ impl StoredRun {
             doubt: (results.verdict == Verdict::Unknown && !is_miss)
                 .then(|| results.reason().unwrap_or_default()),
             purpose: record.purpose,
-            recipe: RecipeRecord::read(&folder),
+            // A finding whose recipe cannot be read is still listed.
+            recipe: RecipeRecord::read(&folder).unwrap_or_default(),
             matches,
             uncovered,
             is_miss,

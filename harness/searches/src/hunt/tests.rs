@@ -229,3 +229,32 @@ fn a_recipe_of_another_command_is_listed_and_only_an_unfinished_one_is_shrunk_ag
         );
     }
 }
+
+#[test]
+fn a_damaged_record_of_a_recipe_hides_no_finding_and_is_not_repeated() {
+    let mut hunted = Hunted::new(&["!torn"]);
+    let run = ordeal_store::list(hunted.store.path()).unwrap().remove(0);
+    run.write(RecipeRecord::FILE, "{").unwrap();
+    assert_eq!(hunted.summary(&[]).exit(), Exit::Invalid);
+    let error = crate::shrink::plan_to_repeat(&run)
+        .err()
+        .unwrap()
+        .to_string();
+    assert!(error.contains(RecipeRecord::FILE), "{error}");
+}
+
+#[test]
+fn a_finding_is_called_fixed_unless_it_came_after_the_fix() {
+    for (at, is_fixed) in [
+        ("2100-01-01T00:00:00Z", true),
+        ("2000-01-01T00:00:00Z", false),
+    ] {
+        let (mut hunted, mut known) = (Hunted::new(&["!torn"]), Known::default());
+        let (all, _) = ordeal_review::findings::of_store(hunted.store.path(), &known).unwrap();
+        all[0].note_in(&mut known).fixed =
+            serde_json::from_value(json!({"build": "1.2", "at": at})).unwrap();
+        let mut summary = hunted.summary(&[]);
+        summary.read(&mut hunted.view, &known, &[]).unwrap();
+        assert_eq!(summary.to_string().contains("fixed in:   1.2"), is_fixed);
+    }
+}

@@ -65,14 +65,15 @@ pub(crate) struct RecipeRecord {
 impl RecipeRecord {
     pub(crate) const FILE: &str = "recipe.json";
 
-    pub(crate) fn read(run: &RunFolder) -> Option<Self> {
-        run.read_json(Self::FILE).ok()
+    pub(crate) fn read(run: &RunFolder) -> Result<Option<Self>> {
+        let exists = run.file(Self::FILE).exists();
+        exists.then(|| run.read_json(Self::FILE)).transpose()
     }
 }
 
 /// The plan whose failures `shrink` has counted, and the run's results. For a run without a recipe, its replay.
 pub(crate) fn plan_to_repeat(run: &RunFolder) -> Result<(Plan, Results)> {
-    let is_replay = RecipeRecord::read(run).map_or(!run.file(RECIPE).is_file(), |it| it.is_replay);
+    let is_replay = RecipeRecord::read(run)?.map_or(!run.file(RECIPE).is_file(), |it| it.is_replay);
     Plan::stored(run, is_replay)
 }
 
