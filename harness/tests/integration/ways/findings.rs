@@ -78,6 +78,48 @@ fn a_panic_in_a_container_is_a_finding_with_its_title() {
     );
 }
 
+/// One write fails, for which the first process exits. The flaw only shows in the next one.
+const AFTER_A_DISK_ERROR: &str = "
+name: restarts
+system: {use: ./ids.yaml}
+nodes: 1
+time: {before: 1s, during: 3s, after: 1s}
+workloads: [{kind: unique-ids, clients: 2, rate: 40/s}]
+faults: [{disk: {fail: write, nth: 1, on: n1}, at: 0s, for: 2s}]
+";
+
+/// `file` has the server's flaw.
+fn only_the_process_that_met_a_disk_error_is_excused(site: &Site, file: &str) {
+    site.folder().write("test.yaml", AFTER_A_DISK_ERROR);
+    let mut former = "no-sync";
+    for (flaw, code, title) in [
+        ("none", 0, ""),
+        ("exits-at-a-restart", 2, "the counter is corrupt"),
+        ("another-panic", 1, "crashes: the index is empty"),
+    ] {
+        site.shell(&format!("sed -i s/{former}/{flaw}/ {file}"))
+            .exits(0);
+        site.ordeal("run test.yaml").exits(code);
+        assert_contains(
+            &site.ordeal("findings --check").exits(code).stdout,
+            &[title],
+        );
+        former = flaw;
+    }
+}
+
+#[test]
+fn a_disk_error_excuses_one_process_over_ssh() {
+    let Some(site) = Site::ssh() else { return };
+    only_the_process_that_met_a_disk_error_is_excused(&site, "ids.yaml");
+}
+
+#[test]
+fn a_disk_error_excuses_one_process_on_compose() {
+    let Some(site) = Site::compose() else { return };
+    only_the_process_that_met_a_disk_error_is_excused(&site, "compose.yaml");
+}
+
 #[test]
 fn a_playbook_names_a_scene_and_its_failure_gets_data_a_story_and_a_recipe() {
     let Some(site) = Site::lab_of(2) else { return };

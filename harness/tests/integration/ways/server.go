@@ -55,6 +55,9 @@ func main() {
 	if flaw == "another-panic" && count > 0 {
 		fmt.Println("panic: the index is empty")
 	}
+	if flaw == "exits-at-a-restart" && count > 0 && os.Mkdir("exited", 0o700) == nil {
+		log.Fatal("the counter is corrupt")
+	}
 	if joins && count == 0 {
 		// Its data was deleted, so it skips the IDs that it may have given out.
 		count = 100000
