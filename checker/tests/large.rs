@@ -1,7 +1,9 @@
 //! Checking key by key from disk gives the same result as checking in memory.
 
 use ordeal_checker::history::generate::{Anomaly, Recipe, generate, generate_parts};
-use ordeal_checker::history::{Format, History, Op, ReadOptions, Writer, open, read_file, write};
+use ordeal_checker::history::{
+    Format, History, Mapping, Op, ReadOptions, Writer, open, read_file, write,
+};
 use ordeal_checker::{Options, Report, Source, Task, Verdict, check, check_source};
 use serde_json::{Value, json};
 
@@ -164,5 +166,39 @@ fn a_copy_keeps_its_doubts_on_disk() {
             let report = from_disk(&mut copy.as_slice(), options(""), 100_000);
             assert_eq!(report.verdict, expected, "{last}: {:?}", report.reason);
         }
+    }
+}
+
+#[test]
+fn a_copy_with_an_unknown_field_has_no_verdict_on_disk() {
+    let use_key = |key: u64| {
+        let time = 4 * key;
+        format!(
+            "1,write,{key},5,{},{},r1\n1,read,{key},5,{},{},r1\n",
+            time + 1,
+            time + 2,
+            time + 3,
+            time + 4
+        )
+    };
+    let log = "client,op,key,value,start,end,rack\n".to_owned()
+        + &(0..2000).map(use_key).collect::<Vec<_>>().concat();
+    for (mapping, expected) in [
+        (json!({}), Verdict::Unknown),
+        (json!({"fields": {"rack": "ignore"}}), Verdict::Valid),
+    ] {
+        let mapping: Mapping = serde_json::from_value(mapping).unwrap();
+        let original = mapping
+            .read(log.as_bytes(), ReadOptions::default())
+            .unwrap();
+        assert_eq!(check(&original, &options("")).verdict, Verdict::Valid);
+        let mut copy = Vec::new();
+        write(&original, &mut copy, Format::Jsonl).unwrap();
+        let report = from_disk(&mut copy.as_slice(), options(""), 100_000);
+        assert_eq!(report.verdict, expected, "{:?}", report.reason);
+        assert_eq!(
+            report.reason.is_some_and(|it| it.contains("`rack`")),
+            expected == Verdict::Unknown
+        );
     }
 }
