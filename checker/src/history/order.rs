@@ -155,6 +155,17 @@ pub(crate) fn with_later_ends(history: &History, by_ns: u64) -> History {
     longer
 }
 
+/// The history in which each operation has a process of its own.
+pub(crate) fn with_own_processes(history: &History) -> History {
+    let mut separate = history.clone();
+    for (number, call) in (0..).zip(history.calls().unwrap_or_default().iter()) {
+        for row in call.completion().into_iter().chain([call.invoke as usize]) {
+            separate.set_process(row, number);
+        }
+    }
+    separate
+}
+
 fn begins(history: &History, row: u32) -> bool {
     history.row(row as usize).type_ == Type::Invoke
 }

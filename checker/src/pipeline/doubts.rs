@@ -1,6 +1,7 @@
 //! A verdict must not rest on a guess about the recording. For each [`Doubt`], the history is also checked in
 //! its other reading, and the verdict is unknown if the two differ.
 
+use std::borrow::Cow;
 use std::time::{Duration, Instant};
 
 use super::{questions, value_field};
@@ -87,26 +88,49 @@ fn check_rounding(history: &History, options: &Options, check: Check) -> Report 
     let may_matter = report.verdict == Verdict::Invalid
         && uses_order(options)
         && !history.is_without_real_time();
-    let Some(tick_ns) = history.rounding_ns().filter(|_| may_matter) else {
+    let (of_times_ns, of_durations_ns) = history.rounding_ns();
+    let slack_ns = of_times_ns + of_durations_ns;
+    if !may_matter || slack_ns == 0 {
         return report;
-    };
-    let other = check(&order::with_later_ends(history, tick_ns));
-    let tick = Duration::from_nanos(tick_ns);
-    if other.verdict != Verdict::Invalid {
-        let field = field_with(history, "duration").unwrap_or("duration");
+    }
+    // The next operation of a client limits an end only if its start is exact.
+    let separate =
+        (of_times_ns > 0).then(|| order::with_own_processes(&with_owners(history, options)));
+    let other = check(&order::with_later_ends(
+        separate.as_ref().unwrap_or(history),
+        slack_ns,
+    ));
+    let slack = Duration::from_nanos(slack_ns);
+    if other.verdict != Verdict::Invalid
+        || (separate.is_some() && needs_its_processes(history, options))
+    {
+        let roles: &[&str] = if separate.is_some() {
+            &["start", "end"]
+        } else {
+            &["duration"]
+        };
+        let field = roles.iter().find_map(|role| field_with(history, role));
         return withdrawn(
             report,
             &format!(
-                "the verdict depends on whether the field {field:?} was rounded, by less than {tick:?}: record \
-             the ends, or finer durations"
+                "the verdict depends on whether the field {:?} was rounded, by less than {slack:?}: record \
+                 the start and the end of each operation, or finer times",
+                field.unwrap_or(roles[0])
             ),
         );
     }
     safer_proof(
         report,
         other,
-        format!("the proof adds {tick:?} to each duration, which may have been rounded"),
+        format!(
+            "the proof adds {slack:?} to each duration, because the times may have been rounded"
+        ),
     )
+}
+
+/// True if new processes may be a violation of their own, as they can for a user's model.
+fn needs_its_processes(history: &History, options: &Options) -> bool {
+    options.model.custom.is_some() && depends_on_clients(history, options, Verdict::Invalid)
 }
 
 fn check_ties(history: &History, options: &Options, check: Check) -> Report {
@@ -115,15 +139,11 @@ fn check_ties(history: &History, options: &Options, check: Check) -> Report {
     {
         return report;
     }
-    let owned = (options.model == lock::MODEL).then(|| with_owners(history));
-    let Some(overlapping) = order::with_all_overlaps(owned.as_ref().unwrap_or(history)) else {
+    let Some(overlapping) = order::with_all_overlaps(&with_owners(history, options)) else {
         return report;
     };
-    // New processes may be a violation of their own for a user's model.
-    let is_comparable =
-        options.model.custom.is_none() || !depends_on_clients(history, options, report.verdict);
     let other = check(&overlapping);
-    if !is_comparable || other.verdict != Verdict::Invalid {
+    if needs_its_processes(history, options) || other.verdict != Verdict::Invalid {
         return withdrawn(
             report,
             "the verdict depends on the order of some ops, but they have the same time: \
@@ -149,8 +169,11 @@ fn safer_proof(report: Report, mut other: Report, note: String) -> Report {
     other
 }
 
-/// The history of a lock, with the process as the argument of each operation that names no owner.
-fn with_owners(history: &History) -> History {
+/// For a lock, the history with the process as the argument of each operation that names no owner.
+fn with_owners<'a>(history: &'a History, options: &Options) -> Cow<'a, History> {
+    if options.model != lock::MODEL {
+        return Cow::Borrowed(history);
+    }
     let mut owned = history.clone();
     for (row, op) in history.rows().enumerate() {
         if let (Type::Invoke, ValueId::NULL, Process::Client(process)) =
@@ -160,7 +183,7 @@ fn with_owners(history: &History) -> History {
             owned.set_value(row, name);
         }
     }
-    owned
+    Cow::Owned(owned)
 }
 
 fn uses_order(options: &Options) -> bool {

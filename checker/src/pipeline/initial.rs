@@ -157,7 +157,11 @@ fn accesses(f: &str, key: Value, argument: &Value, answer: &Value) -> Vec<Access
             vec![access(key, None, Some(argument))]
         }
         "swap" => vec![access(key, Some(answer), Some(argument))],
-        "cas" => vec![access(key, argument.get(0), argument.get(1))],
+        "cas" => vec![access(
+            key,
+            argument.get(0).filter(|_| *answer != false),
+            argument.get(1),
+        )],
         "txn" => {
             let steps = answer.as_array().or(argument.as_array());
             let step = |step: &Value| {

@@ -23,6 +23,10 @@ pub(super) const POSSIBLE_KEYS: &str = "possible_keys";
 /// So many operations show how a field is used.
 const ENOUGH: usize = 8;
 
+/// A key is looked for among the first words of a text, which the first ops of a history show.
+const WORDS_MAX: usize = 8;
+const SAMPLE: usize = 100;
+
 /// Checks a history again with unknown fields as parts of its keys.
 pub(super) fn check_again(history: &History, options: &Options, mut report: Report) -> Report {
     let is_free_form = history.origin().is_free_form;
@@ -76,16 +80,29 @@ pub(super) fn check_again(history: &History, options: &Options, mut report: Repo
         certify: false,
         ..options.clone()
     };
-    let together = (is_free_form && is_invalid && suspects.len() > 1).then_some(&suspects[..]);
-    for fields in suspects.chunks(1).chain(together) {
-        let other = (options.model.check)(&keyed(history, fields), &options).map(|it| it.verdict);
+    for fields in combinations(&suspects, is_free_form && is_invalid) {
+        let columns = fields.iter().map(|field| history.ignored_column(field));
+        let other = (options.model.check)(&keyed(history, columns), &options).map(|it| it.verdict);
         let verdict = match other {
             Ok(Verdict::Unknown) | Err(_) if is_free_form => "undecided",
             Ok(verdict) if ![Verdict::Unknown, report.verdict].contains(&verdict) => verdict.name(),
             _ => continue,
         };
+        let reason = reason(history, &fields, verdict);
         report.details[POSSIBLE_KEYS] = fields.into();
-        return report.without_verdict(reason(history, fields, verdict));
+        return report.without_verdict(reason);
+    }
+    if is_free_form
+        && is_invalid
+        && reads_values
+        && !has_keys
+        && let Some(field) = field_with_key_inside(history, &options)
+    {
+        report.details[POSSIBLE_KEYS] = [field].into();
+        return report.without_verdict(format!(
+            "the history has no keys, and the verdict depends on whether a word in the unknown field {field:?} is one: in a \
+             mapping, write `{field}.path: key` for a URL, or else `{field}: ignore`"
+        ));
     }
     if let Some(field) = suspects.first().filter(|_| is_free_form && is_invalid) {
         report.notes.push(format!(
@@ -94,6 +111,62 @@ pub(super) fn check_again(history: &History, options: &Options, mut report: Repo
         ));
     }
     report
+}
+
+/// Each field alone. With `joins`, also all together, and all but one, which may only seem to be a part of the key.
+fn combinations<'a>(fields: &[&'a str], joins: bool) -> Vec<Vec<&'a str>> {
+    let mut all: Vec<Vec<&str>> = fields.chunks(1).map(<[_]>::to_vec).collect();
+    if joins && fields.len() > 1 {
+        all.push(fields.to_vec());
+    }
+    if joins && fields.len() > 2 {
+        all.extend((0..fields.len()).map(|at| [&fields[..at], &fields[at + 1..]].concat()));
+    }
+    all
+}
+
+/// An unknown field with texts, such as URLs or commands, of which one word removes a violation if it is the key.
+fn field_with_key_inside<'a>(history: &'a History, options: &Options) -> Option<&'a str> {
+    let removes_violation = |words: Vec<ValueId>| {
+        splits_a_key(history, &words)
+            && repeats(history, &words)
+            && Agreement::of(history, &words, &options.initial).allows_key(false)
+            && (options.model.check)(&keyed(history, [words]), options)
+                .is_ok_and(|it| it.verdict != Verdict::Invalid)
+    };
+    let mut fields = history.ignored_fields().filter(|it| !is_explained(it));
+    fields.find(|field| {
+        let column = history.ignored_column(field);
+        let lengths = column
+            .iter()
+            .take(SAMPLE)
+            .map(|it| words(history, *it).count());
+        let length = lengths.max().unwrap_or(0).min(WORDS_MAX);
+        length > 1
+            && (0..length).any(|position| removes_violation(by_word(history, &column, position)))
+    })
+}
+
+/// None for a value that is no text.
+fn words(history: &History, value: ValueId) -> impl Iterator<Item = &[u8]> {
+    let json = history
+        .values()
+        .json_bytes(value)
+        .filter(|it| it.starts_with(b"\""));
+    let words = json
+        .unwrap_or_default()
+        .split(|it| b"\" /?&=,()".contains(it));
+    words.filter(|it| !it.is_empty())
+}
+
+/// Replaces each text by the first that has the same word at a position.
+fn by_word(history: &History, column: &[ValueId], position: usize) -> Vec<ValueId> {
+    let mut firsts = HashMap::new();
+    let first = |&value: &ValueId| match words(history, value).nth(position) {
+        Some(word) => *firsts.entry(word).or_insert(value),
+        None => ValueId::NULL,
+    };
+    column.iter().map(first).collect()
 }
 
 fn reason(history: &History, fields: &[&str], verdict: &str) -> String {
@@ -125,12 +198,11 @@ fn reason(history: &History, fields: &[&str], verdict: &str) -> String {
     )
 }
 
-/// The history with these fields added to its keys.
-fn keyed(history: &History, fields: &[&str]) -> History {
+/// The history with these columns added to its keys.
+fn keyed(history: &History, columns: impl IntoIterator<Item = Vec<ValueId>>) -> History {
     let mut keyed = history.clone();
     let calls = history.calls().unwrap_or_default();
-    for field in fields {
-        let column = history.ignored_column(field);
+    for column in columns {
         let mut keys = HashMap::new();
         for call in calls.iter() {
             let rows = [

@@ -255,6 +255,26 @@ fn a_version_stands_for_its_value() {
 }
 
 #[test]
+fn a_cas_without_a_new_version_may_have_been_refused() {
+    let start = "op,value,old,start,end,tag,status\nwrite,10,,1,2,a,ok\ncas,11,a,3,4,b,ok\n";
+    let sound = format!("{start}cas,12,a,5,6,,ok\nread,11,,7,8,b,ok\n");
+    let broken = format!("{start}cas,12,b,5,6,,ok\nread,12,,7,8,c,ok\n");
+    let mut mapping = json!({"fields": {"tag": "version"}});
+    assert_eq!(
+        [&sound, &broken].map(|it| verdict(it, &mapping)),
+        [Unknown; 2]
+    );
+    for (meaning, expected) in [("mismatch", [Valid, Invalid]), ("ok", [Invalid, Valid])] {
+        mapping["outcomes"] = json!({"tag of cas": {"null": meaning}});
+        assert_eq!(
+            [&sound, &broken].map(|it| verdict(it, &mapping)),
+            expected,
+            "{meaning}"
+        );
+    }
+}
+
+#[test]
 fn a_value_can_be_within_a_text_or_deep_in_an_object() {
     let log = |reply: fn(u64) -> Value, last| {
         let records = (1..=9).flat_map(|it| [
@@ -377,6 +397,10 @@ fn a_missing_field_may_be_the_only_sign_of_a_refusal() {
         let with = |last: String| verdict(&(log.clone() + &last), &json!({}));
         assert_eq!(with(row(21, "cas,7,3", "")), Unknown);
         assert_eq!(
+            with(row(21, "cas,7,9", "") + &row(22, "read,7,", of_all)),
+            Unknown
+        );
+        assert_eq!(
             with(row(21, "cas,7,3", "") + &row(22, "read,2,", of_all)),
             Invalid
         );
@@ -412,4 +436,98 @@ fn a_proof_does_not_rest_on_a_cas_that_may_have_been_refused() {
         reason.contains("key \"b\"") && !reason.contains("more key"),
         "{reason}"
     );
+}
+
+#[test]
+fn a_conditional_write_without_the_answer_of_other_writes_may_have_been_refused() {
+    let sound = "op,value,start,end,reply\nset,5,1,2,OK\nsetnx,6,3,4,\nget,,5,6,5\n";
+    let broken =
+        "op,value,start,end,reply\nsetnx,5,1,2,OK\ndelete,,3,4,\nsetnx,6,5,6,\nget,,7,8,6\n";
+    let mut mapping =
+        json!({"operations": {"setnx": "put if absent", "set": "write", "get": "read"}});
+    assert_eq!(
+        [sound, broken].map(|it| verdict(it, &mapping)),
+        [Unknown; 2]
+    );
+    mapping["outcomes"] = json!({"reply of setnx": {"null": "mismatch", "OK": "ok"}});
+    assert_eq!(
+        [sound, broken].map(|it| verdict(it, &mapping)),
+        [Valid, Invalid]
+    );
+}
+
+#[test]
+fn a_word_of_an_unknown_text_may_be_the_key() {
+    for [write, read] in [
+        ["/kv/#", "/kv/#?consistent"],
+        ["/put?ttl=0&name=#", "/get?ttl=1&name=#"],
+        ["put # now", "get #"],
+    ] {
+        let [first, second, read] =
+            [(write, "a"), (write, "b"), (read, "a")].map(|(text, key)| text.replace('#', key));
+        let sound = format!(
+            "op,value,start,end,request\nwrite,5,1,2,{first}\nwrite,6,3,4,{second}\nread,5,5,6,{read}\n"
+        );
+        assert_eq!(verdict(&sound, &json!({})), Unknown, "{sound}");
+        let broken = format!("{sound}write,7,7,8,{first}\nread,5,9,10,{read}\n");
+        assert_eq!(verdict(&broken, &json!({})), Invalid, "{broken}");
+    }
+}
+
+#[test]
+fn an_unknown_field_may_have_the_versions_that_a_cas_expects() {
+    let start = "op,value,old,start,end,tag,status\nwrite,10,,1,2,a,ok\nread,10,,3,4,a,ok\n";
+    let logs =
+        ["cas,11,a,5,6,b,ok", "cas,11,a,5,6,,mismatch"].map(|last| format!("{start}{last}\n"));
+    for (mapping, expected) in [
+        (json!({}), [Unknown; 2]),
+        (json!({"fields": {"tag": "version"}}), [Valid, Invalid]),
+    ] {
+        assert_eq!(logs.each_ref().map(|it| verdict(it, &mapping)), expected);
+    }
+}
+
+#[test]
+fn one_field_can_have_the_version_that_is_read_and_the_one_that_is_expected() {
+    let sound = "op,value,start,end,tag,status\nwrite,10,1,2,,ok\nread,10,3,4,a,ok\ncas,11,5,6,a,ok\ncas,12,7,8,a,mismatch\n";
+    let broken = sound.replace("mismatch", "ok");
+    let mapping = json!({"fields": {"tag": "version"}});
+    assert_eq!(
+        [sound, &broken].map(|it| verdict(it, &mapping)),
+        [Valid, Invalid]
+    );
+}
+
+#[test]
+fn a_time_may_be_rounded_although_its_duration_is_exact() {
+    for (anchor, times, expected) in [
+        ("end", [2, 10, 12], Unknown),
+        ("end", [2, 10, 13], Invalid),
+        ("start", [2, 10, 13], Unknown),
+        ("start", [2, 10, 14], Invalid),
+    ] {
+        let [first, second, third] = times;
+        let log = format!(
+            "client,op,value,{anchor}_ms,duration_ms\n1,write,4,{first},1.25\n1,write,5,{second},2.125\n2,read,4,{third},1.625\n"
+        );
+        assert_eq!(verdict(&log, &json!({})), expected, "{log}");
+    }
+}
+
+#[test]
+fn a_refused_cas_suggests_no_initial_value() {
+    let log = "op,value,old,start,end,applied\ncas,2,1,1,2,false\nwrite,3,,3,4,\nwrite,4,,5,6,\nread,3,,7,8,\n";
+    let report = ordeal_checker::check(&crate::read_text(log), &ordeal_checker::Options::default());
+    assert_eq!(report.verdict, Invalid);
+    assert!(
+        report.notes.iter().all(|it| !it.contains("--initial")),
+        "{:?}",
+        report.notes
+    );
+}
+
+#[test]
+fn an_operation_with_two_open_fields_may_have_the_outcomes_of_both() {
+    let log = "op,value,start,end,zip,zap\nwrite,1,1,2,ok,true\nread,1,3,4,ok,true\nwrite,2,5,6,ok,true\nwrite,3,7,8,fail,\nread,3,9,10,ok,true\n";
+    assert_eq!(verdict(log, &json!({})), Unknown);
 }

@@ -84,7 +84,7 @@ impl Store {
     fn plant_violation(&mut self, rng: &mut ChaCha8Rng) {
         let (first, second) = (Some(1001), Some(1002));
         self.add("write", 0, first, "ok");
-        match rng.random_range(0..4) {
+        match rng.random_range(0..5) {
             0 => {
                 self.add("write", 0, second, "ok");
             }
@@ -92,6 +92,11 @@ impl Store {
                 self.add("read", 0, None, "absent");
             }
             2 => self.add("cas", 0, second, "mismatch").old = first,
+            3 => {
+                self.add("cas", 0, second, "mismatch").old = first;
+                self.add("read", 0, second, "ok");
+                return;
+            }
             _ => {
                 self.add("write", 0, second, "fail");
                 self.add("read", 0, second, "ok");

@@ -23,6 +23,15 @@ enum Carrier {
     /// The same, beside a flag that is left out unless it is true.
     FlagAndError,
     Answer,
+    /// The usual words, but `ok` for a refusal too. Only successes have a receipt.
+    Receipt(Receipt),
+}
+
+#[derive(Clone, Copy, PartialEq)]
+struct Receipt {
+    /// Otherwise it is a flag.
+    is_version: bool,
+    is_only_for_cas: bool,
 }
 
 // The choices are independent.
@@ -75,15 +84,29 @@ impl Style {
     pub(super) fn random(rng: &mut ChaCha8Rng) -> Style {
         use Carrier::{Answer, Codes, Error, FlagAndError, StatusAndError, Words};
         let mut style = Style::usual(rng);
-        style.carrier = *[Words, Codes, Error, StatusAndError, FlagAndError, Answer]
-            .choose(rng)
-            .unwrap();
+        let receipt = Carrier::Receipt(Receipt {
+            is_version: rng.random(),
+            is_only_for_cas: rng.random(),
+        });
+        style.carrier = *[
+            Words,
+            Codes,
+            Error,
+            StatusAndError,
+            FlagAndError,
+            Answer,
+            receipt,
+        ]
+        .choose(rng)
+        .unwrap();
         style.has_buckets = rng.random_bool(0.2);
         style.has_output |= style.carrier == Answer;
-        style.has_request_ids = !matches!(style.carrier, Words | Codes) && rng.random_bool(0.3);
+        style.has_request_ids =
+            !matches!(style.carrier, Words | Codes | Carrier::Receipt(_)) && rng.random_bool(0.3);
         style.harmless.truncate(rng.random_range(0..3));
         for (code, outcome) in (0..).zip(["ok", "absent", "mismatch", "fail", "unknown"]) {
             let text = match style.carrier {
+                Carrier::Receipt(_) => continue,
                 Codes => (rng.random_range(1..20) * 5 + code).to_string(),
                 _ if rng.random() => word(rng).to_uppercase(),
                 _ => format!("{}, {}", word(rng), word(rng)),
@@ -92,7 +115,7 @@ impl Style {
         }
         // Without the rarely renamed ones, a file is refused or not understood at all.
         for (names, chance) in [
-            ("bucket", 1.0),
+            ("bucket receipt", 1.0),
             ("status error", 0.5),
             ("client key result success", 0.2),
             ("op value old start end duration read write call", 0.02),
@@ -123,10 +146,25 @@ impl Style {
         }
     }
 
+    fn set_receipt(&mut self, record: &mut Value, operation: &Operation, receipt: Receipt) {
+        let value = if receipt.is_version {
+            json!(5000 + operation.value.unwrap_or(operation.start))
+        } else {
+            json!(true)
+        };
+        self.set(record, "receipt", "outcome", value);
+        let field = self.name("receipt");
+        self.mapping["outcomes"][&field]["*"] = "ok".into();
+        self.mapping["outcomes"][format!("{field} of cas")]["null"] = "mismatch".into();
+    }
+
     fn set_outcome(&mut self, record: &mut Value, operation: &Operation) {
         let is_ok = operation.outcome == "ok";
+        let mut outcome = operation.outcome;
         let (field, meaning) = match self.carrier {
-            Carrier::Usual | Carrier::Words | Carrier::Codes => ("status", "status"),
+            Carrier::Usual | Carrier::Words | Carrier::Codes | Carrier::Receipt(_) => {
+                ("status", "status")
+            }
             Carrier::Answer => ("result", "output"),
             _ => ("error", "error"),
         };
@@ -138,19 +176,25 @@ impl Style {
                 if is_ok { "ok" } else { "failed" },
             ),
             Carrier::FlagAndError if is_ok => self.set(record, "success", "ok", true),
+            Carrier::Receipt(_) if outcome == "mismatch" => outcome = "ok",
+            Carrier::Receipt(receipt)
+                if is_ok && (operation.f == "cas" || !receipt.is_only_for_cas) =>
+            {
+                self.set_receipt(record, operation, receipt);
+            }
             _ => {}
         }
         if is_ok && field != "status" {
             return;
         }
-        let mut pattern = self.name(operation.outcome);
+        let mut pattern = self.name(outcome);
         if self.has_request_ids {
             pattern.push_str(" (*)");
         }
         let text = pattern.replace('*', &operation.start.to_string());
         self.set(record, field, meaning, text.parse().unwrap_or(json!(text)));
         let field = self.name(field);
-        self.mapping["outcomes"][field][pattern] = operation.outcome.into();
+        self.mapping["outcomes"][field][pattern] = outcome.into();
     }
 
     /// The records of an operation, each with its time.
@@ -233,6 +277,12 @@ impl Style {
         operations: &[Operation],
         rng: &mut ChaCha8Rng,
     ) -> Vec<(String, Vec<u8>)> {
+        if let Carrier::Receipt(receipt) = &mut self.carrier {
+            // No reader could tell a refusal from a success in a file without any receipt.
+            receipt.is_only_for_cas &= operations
+                .iter()
+                .any(|it| it.f == "cas" && it.outcome == "ok");
+        }
         let count = *[1, 1, 1, CLIENTS].choose(rng).unwrap();
         let mut files = vec![Vec::new(); count];
         for operation in operations {

@@ -25,6 +25,8 @@ pub(crate) enum Doubt {
     Zeros,
     /// The durations are multiples of so many nanoseconds, and may have been rounded down.
     Durations(u64),
+    /// The same for the starts or the ends to which finer durations were added.
+    Times(u64),
     /// The conditions of some writes were left out. A violation stands without them, but `valid` does not.
     Conditions,
 }
@@ -172,12 +174,15 @@ impl History {
         self.doubts.contains(&doubt)
     }
 
-    /// See [`Doubt::Durations`].
-    pub(crate) fn rounding_ns(&self) -> Option<u64> {
-        self.doubts.iter().find_map(|doubt| match doubt {
-            Doubt::Durations(tick_ns) => Some(*tick_ns),
-            _ => None,
-        })
+    /// The ticks of [`Doubt::Times`] and of [`Doubt::Durations`], or 0.
+    pub(crate) fn rounding_ns(&self) -> (u64, u64) {
+        self.doubts
+            .iter()
+            .fold((0, 0), |(times, durations), doubt| match *doubt {
+                Doubt::Times(tick_ns) => (tick_ns, durations),
+                Doubt::Durations(tick_ns) => (times, tick_ns),
+                _ => (times, durations),
+            })
     }
 
     /// Why the history is without real time.

@@ -148,20 +148,38 @@ impl History {
     /// Takes rows with the numbers of their questions. A row may have several.
     pub(in crate::history) fn set_open_rows(&mut self, mut open: Vec<(u32, u32)>) {
         open.sort_unstable();
-        // The question with the most outcomes stands for the others.
-        let outcomes = |it: &&(u32, u32)| self.origin.questions[it.1 as usize].outcomes;
-        let widest = open.chunk_by(|a, b| a.0 == b.0).filter_map(|same| {
-            let wider = |a, b| {
-                if outcomes(&b).is_within(outcomes(&a)) {
-                    a
-                } else {
-                    b
-                }
-            };
-            same.iter().reduce(wider).copied()
-        });
-        let (rows, values) = widest.unzip();
+        let mut joined = HashMap::new();
+        let (mut rows, mut values) = (Vec::new(), Vec::new());
+        for same in open.chunk_by(|a, b| a.0 == b.0) {
+            let (row, first) = same[0];
+            let number = same[1..].iter().fold(first, |earlier, &(_, next)| {
+                *joined
+                    .entry((earlier, next))
+                    .or_insert_with(|| self.join_questions(earlier, next))
+            });
+            rows.push(row);
+            values.push(number);
+        }
         self.open = Sparse { rows, values };
+    }
+
+    /// The number of a question with the outcomes of both. If possible, it names a value that may stand for a failure.
+    fn join_questions(&mut self, first: u32, second: u32) -> u32 {
+        let [one, other] = [first, second].map(|it| &self.origin.questions[it as usize]);
+        if other.outcomes.is_within(one.outcomes) {
+            return first;
+        } else if one.outcomes.is_within(other.outcomes) {
+            return second;
+        }
+        let named = if one.outcomes.intersects(Outcomes::NO_EFFECT) {
+            one
+        } else {
+            other
+        };
+        self.add_question(Question {
+            outcomes: one.outcomes | other.outcomes,
+            ..named.clone()
+        })
     }
 
     /// The open questions as a copy keeps them: `[index, field, value, outcomes]` for each op.

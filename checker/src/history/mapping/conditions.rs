@@ -9,7 +9,7 @@ use super::cell::Cell;
 use super::layout::{Cells, Layout};
 use super::names::{Kind, is_write};
 use super::outcomes::Decision;
-use super::statements::{PUT_IF_ABSENT, WITH};
+use super::statements::{PUT_IF_ABSENT, WITH, is_about};
 use super::suspects::{PROOFS_MIN, is_explained};
 use crate::history::question::Outcomes;
 use crate::history::{Doubt, History, Type, Unexpected};
@@ -95,7 +95,7 @@ impl Mapper {
             .collect();
         history
             .ignored_fields()
-            .filter(|it| !is_explained(it) && !asked.contains(it))
+            .filter(|it| !is_explained(it) && !asked.iter().any(|name| is_about(name, it)))
             .filter_map(option)
             .collect()
     }

@@ -31,12 +31,14 @@ pub(super) struct Shape {
     /// True if the field `output` has a value.
     pub(super) has_output: bool,
     pub(super) has_end: bool,
+    pub(super) has_version: bool,
 }
 
 impl Shape {
     fn slot(self) -> usize {
-        usize::from(self.f) << 5
-            | (self.answer as usize) << 2
+        usize::from(self.f) << 6
+            | (self.answer as usize) << 3
+            | usize::from(self.has_version) << 2
             | usize::from(self.has_output) << 1
             | usize::from(self.has_end)
     }

@@ -329,6 +329,12 @@ impl Mapper {
     }
 
     #[inline]
+    fn is_insertion(&self, history: &History, head: Head) -> bool {
+        let mut insertions = self.layout.mapping.insertions.iter();
+        insertions.any(|it| *it == history.functions()[usize::from(head.f)])
+    }
+
+    #[inline]
     fn invoke(
         &self,
         history: &mut History,
@@ -337,8 +343,7 @@ impl Mapper {
         time: u64,
     ) -> Result<ValueId, Unexpected> {
         let kind = self.kinds[usize::from(head.f)];
-        let mut insertions = self.layout.mapping.insertions.iter();
-        let argument = if insertions.any(|it| *it == history.functions()[usize::from(head.f)]) {
+        let argument = if self.is_insertion(history, head) {
             let new = record[Role::New]
                 .or(&record[Role::Input])
                 .or(&record[Role::Value]);
@@ -366,11 +371,15 @@ impl Mapper {
         let row = history.len();
         let kind = self.kinds[usize::from(head.f)];
         let answer = contents::answer(record, kind, &self.layout);
+        let expects_its_version = kind == Kind::Cas
+            && contents::expects_its_version(record, &self.layout)
+            && !self.is_insertion(history, head);
         let shape = Shape {
             f: head.f,
             answer: contents::kind_of_answer(answer, &self.layout),
             has_output: !record[Role::Output].is_null(),
             has_end,
+            has_version: !record[Role::Version].is_null() && !expects_its_version,
         };
         let f = &history.functions()[usize::from(head.f)];
         match answer
@@ -387,7 +396,7 @@ impl Mapper {
         }
         let value = answer.map_or(argument, |it| it.intern(history.values_mut()));
         push_op(history, record, head, time, Type::Ok, value);
-        if !record[Role::Version].is_null() {
+        if shape.has_version {
             self.versions
                 .push((row as u32, record[Role::Version].value()));
         }
@@ -425,6 +434,7 @@ impl Mapper {
                 argument: history.value_column()[self.clients.invocation(row) as usize],
                 kind: self.kinds[history.function_of(row as usize)],
                 basis: decisions[ending as usize].basis,
+                is_refused: decisions[ending as usize].is_refused,
             });
             let is_of_client =
                 |it: &Completion| history.process_column()[it.row as usize] != Process::NEMESIS;
@@ -459,8 +469,8 @@ impl Mapper {
         self.endings = Endings::default();
         if self.layout.is_nested {
             history.doubt(Doubt::Zeros);
-            if let Some(field) = unknown_part(history) {
-                history.add_unread(format!("the field {field:?} (see --draft-mapping)"));
+            for field in unknown_parts(history) {
+                history.add_unread(format!("the field {field:?} (in a mapping, name it, if only as `ignore`; see --draft-mapping)"));
             }
         }
         self.put_in_order(history)?;
@@ -527,8 +537,8 @@ fn push_op(
     }
 }
 
-/// An unknown field within the request or the response itself, which may change what an operation does.
-fn unknown_part(history: &History) -> Option<String> {
+/// The unknown fields within the request or the response itself, which may change what an operation does.
+fn unknown_parts(history: &History) -> Vec<String> {
     let is_used = |field: &str| {
         !history
             .ignored_column(field)
@@ -548,6 +558,7 @@ fn unknown_part(history: &History) -> Option<String> {
     };
     history
         .ignored_fields()
-        .find(|it| is_part(it) && is_used(it))
+        .filter(|it| is_part(it) && is_used(it))
         .map(str::to_owned)
+        .collect()
 }

@@ -99,13 +99,12 @@ pub(super) fn add_durations(
              use --field {role}={name}, or that meaning in a mapping"
         ));
     }
-    let ticks_ns = [1_000_000_000, 1_000_000, 1_000].into_iter();
-    let mut ticks_ns =
-        ticks_ns.filter(|tick| have_own_units || unit.is_some_and(|it| i128::from(*tick) <= it));
-    if let Some(tick_ns) = ticks_ns.find(|tick| durations.iter().all(|it| it.is_multiple_of(*tick)))
-    {
-        history.doubt(Doubt::Durations(tick_ns));
-    }
+    let tick_max = if have_own_units {
+        Some(i128::MAX)
+    } else {
+        unit
+    };
+    doubt_rounding(history, &durations, tick_max.unwrap_or(0));
     let longest = durations.iter().copied().max().unwrap_or(0);
     let mut last = HashMap::new();
     for (row, duration) in (0..).step_by(2).zip(durations) {
@@ -130,6 +129,35 @@ pub(super) fn add_durations(
         }
     }
     Ok(())
+}
+
+/// Notes that the durations may have been rounded, to at most `tick_max_ns`, and that the times may be coarser still.
+fn doubt_rounding(history: &mut History, durations: &[u64], tick_max_ns: i128) {
+    const TICKS_NS: [u64; 3] = [1_000_000_000, 1_000_000, 1_000];
+    let divides_durations = |tick: &u64| durations.iter().all(|it| it.is_multiple_of(*tick));
+    let times = history.time_column();
+    let divides_times = |tick: &u64| {
+        times
+            .iter()
+            .all(|it| it.abs_diff(times[0]).is_multiple_of(*tick))
+    };
+    let of_times = TICKS_NS
+        .into_iter()
+        .find(divides_times)
+        .filter(|tick| !divides_durations(tick));
+    let of_durations = TICKS_NS
+        .into_iter()
+        .filter(|tick| i128::from(*tick) <= tick_max_ns)
+        .find(divides_durations);
+    for doubt in [
+        of_times.map(Doubt::Times),
+        of_durations.map(Doubt::Durations),
+    ]
+    .into_iter()
+    .flatten()
+    {
+        history.doubt(doubt);
+    }
 }
 
 /// Whether the times are starts or ends, if the operations of a client overlap under only one of the two.

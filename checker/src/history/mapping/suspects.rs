@@ -10,8 +10,9 @@ use hashbrown::{HashMap, HashSet};
 
 use super::cell::Cell;
 use super::names::{Kind, Role, Word};
-use super::odd_answers::without_numbers;
+use super::odd_answers::{without_numbers, written_value};
 use super::outcomes::Basis;
+use super::statements::scoped;
 use crate::history::question::{Outcomes, Question};
 use crate::history::{History, ValueId, clock, name};
 
@@ -34,6 +35,7 @@ pub(super) struct Completion {
     pub(super) argument: ValueId,
     pub(super) kind: Kind,
     pub(super) basis: Basis,
+    pub(super) is_refused: bool,
 }
 
 /// The rows of the operations that show how a success is recorded.
@@ -56,7 +58,10 @@ impl Proofs {
                     it.kind == Kind::Other && it.argument.is_null() && !answer(it.row).is_null();
                 it.kind == Kind::Read || has_steps || only_answers
             });
-        let written: HashSet<ValueId> = writes.iter().map(|it| it.argument).collect();
+        let written: HashSet<ValueId> = writes
+            .iter()
+            .map(|it| written_value(history, it.kind, it.argument))
+            .collect();
         reads.retain(|it| !history.values().is_zero(answer(it.row)));
         if reads.iter().any(|it| written.contains(&answer(it.row))) {
             reads.retain(|it| written.contains(&answer(it.row)));
@@ -269,32 +274,51 @@ impl Column<'_> {
         }
     }
 
-    /// The conditional operations that lack a field which others of their name have. That may be the only sign of a refusal, as
-    /// encoders leave out `false`, and a refusal has no new version. A field that reads lack at random is no such sign.
-    fn possible_refusals(&self, proofs: &Proofs) -> Vec<(u32, Outcomes)> {
-        let is_blank = |row: u32| self.is_blank(self.at(row));
-        let blank_reads = proofs.reads.iter().filter(|it| is_blank(**it)).count();
+    /// The conditional operations that lack a field which successes have. That may be the only sign of a refusal, as encoders
+    /// leave out `false`, and a refusal has no new version. A field that reads lack at random is no such sign.
+    fn possible_refusals(&self, proofs: &Proofs) -> Vec<(Completion, Outcomes)> {
+        let is_blank = |row: &u32| self.is_blank(self.at(*row));
+        let blank_reads = proofs.reads.iter().filter(|row| is_blank(row)).count();
         if (1..proofs.reads.len()).contains(&blank_reads) {
             return Vec::new();
         }
-        let unanswered = self.completions.iter().filter(|it| {
-            let answer = self.history.value_column()[it.row as usize];
-            it.kind.is_conditional()
-                && matches!(it.basis, Basis::Assumed | Basis::Affirmed)
-                && (answer.is_null() || answer == it.argument)
-        });
-        let (blank, set): (Vec<u32>, Vec<u32>) =
-            unanswered.map(|it| it.row).partition(|it| is_blank(*it));
-        let function = |row: &u32| self.history.function_of(*row as usize);
-        let have_it = LazyCell::new(|| set.iter().map(function).collect::<HashSet<_>>());
-        let lacking = blank.iter().filter(|it| have_it.contains(&function(it)));
-        lacking
-            .map(|&it| (it, Outcomes::OK | Outcomes::UNKNOWN))
-            .collect()
+        let is_in_all_successes = blank_reads == 0
+            && !proofs.reads.is_empty()
+            && !proofs.seen_writes.iter().all(is_blank);
+        let function = |row: u32| self.history.function_of(row as usize);
+        let mut have_field = vec![is_in_all_successes; self.history.functions().len()];
+        let mut show_refusals = vec![false; have_field.len()];
+        let mut lacking = Vec::new();
+        for completion in self
+            .completions
+            .iter()
+            .filter(|it| it.kind.is_conditional())
+        {
+            let row = completion.row;
+            let answer = self.history.value_column()[row as usize];
+            let is_unanswered = matches!(completion.basis, Basis::Assumed | Basis::Affirmed)
+                && (answer.is_null() || answer == completion.argument);
+            show_refusals[function(row)] |= completion.is_refused;
+            if is_unanswered && is_blank(&row) {
+                lacking.push(*completion);
+            } else if is_unanswered {
+                have_field[function(row)] = true;
+            }
+        }
+        lacking.retain(|it| have_field[function(it.row)]);
+        let question = |completion: Completion| {
+            // A file that shows refusals in another way does not need this field for them.
+            if show_refusals[function(completion.row)] {
+                (completion, Outcomes::OK | Outcomes::UNKNOWN)
+            } else {
+                (completion, Outcomes::ANY)
+            }
+        };
+        lacking.into_iter().map(question).collect()
     }
 
     /// The operations that a field of free text describes with a usual word for a failure.
-    fn described_failures(&self, proofs: &Proofs) -> Vec<(u32, Outcomes)> {
+    fn described_failures(&self, proofs: &Proofs) -> Vec<(Completion, Outcomes)> {
         let mut known = vec![None; self.history.values().len()];
         let mut failure = |row: u32| {
             let value = self.at(row);
@@ -312,7 +336,7 @@ impl Column<'_> {
             .iter()
             .filter(|it| it.basis == Basis::Assumed);
         assumed
-            .filter_map(|it| Some((it.row, failure(it.row)? | Outcomes::OK)))
+            .filter_map(|it| Some((*it, failure(it.row)? | Outcomes::OK)))
             .collect()
     }
 }
@@ -374,19 +398,22 @@ fn questions(history: &History, completions: &[Completion]) -> Vec<(Question, Ve
             open.extend(
                 completions
                     .iter()
-                    .filter_map(|it| Some((it.row, column.outcomes(*it, &successes)?))),
+                    .filter_map(|it| Some((*it, column.outcomes(*it, &successes)?))),
             );
         }
         open.extend(column.possible_refusals(&sample));
         let mut numbers = HashMap::new();
-        for (row, outcomes) in open {
+        for (Completion { row, kind, .. }, outcomes) in open {
+            // Other operations may lack the field for another reason.
+            let operation = (kind.is_conditional() && column.at(row).is_null())
+                .then(|| history.row(row as usize).f);
             let number = *numbers
-                .entry((column.at(row), outcomes))
+                .entry((operation, column.at(row), outcomes))
                 .or_insert_with(|| {
                     let value = name(history.values().value(column.at(row)));
                     questions.push((
                         Question {
-                            field: field.to_owned(),
+                            field: operation.map_or_else(|| field.to_owned(), |f| scoped(field, f)),
                             value,
                             outcomes,
                         },

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::Mapper;
 use super::names::{Kind, Role};
-use super::suspects::SAMPLE;
+use super::suspects::{SAMPLE, is_explained};
 use crate::history::question::Outcomes;
 use crate::history::{Doubt, History, Type, Unexpected, ValueId};
 
@@ -42,7 +42,10 @@ impl Mapper {
     pub(super) fn settle_versions(&self, history: &mut History) -> Result<(), Unexpected> {
         if self.layout.has(Role::Version) {
             return self.replace_versions(history);
-        } else if let Some(what) = self.suspect_versions(history) {
+        } else if let Some(what) = self
+            .unknown_versions(history)
+            .or_else(|| self.suspect_versions(history))
+        {
             history.add_unread(what);
         }
         Ok(())
@@ -178,6 +181,54 @@ impl Mapper {
             ));
         }
         Ok(())
+    }
+
+    /// An unknown field that has most of what the `cas` operations expect, and more of it than was written.
+    fn unknown_versions(&self, history: &History) -> Option<String> {
+        let mut fields = history
+            .ignored_fields()
+            .filter(|it| !is_explained(it))
+            .peekable();
+        if !history.origin().is_free_form
+            || !self.kinds.contains(&Kind::Cas)
+            || fields.peek().is_none()
+        {
+            return None;
+        }
+        let (mut written, mut expected) = (HashSet::new(), HashSet::new());
+        for change in self.changes(history).take(SAMPLE) {
+            let value = history.values().find(&change.expected);
+            if !change.expected.is_null() && value.is_none_or(|it| !history.values().is_zero(it)) {
+                expected.insert((change.key, change.expected));
+            }
+            written.insert((change.key, change.new));
+        }
+        let least = expected
+            .intersection(&written)
+            .count()
+            .max(expected.len() / 2);
+        if least == expected.len() {
+            return None;
+        }
+        let ids = expected
+            .iter()
+            .filter_map(|(key, value)| Some((*key, history.values().find(value)?)));
+        let expected: HashSet<(ValueId, ValueId)> = ids.collect();
+        let field = fields.find(|field| {
+            let cells = history
+                .key_column()
+                .iter()
+                .copied()
+                .zip(history.ignored_column(field));
+            cells
+                .filter(|it| expected.contains(it))
+                .collect::<HashSet<_>>()
+                .len()
+                > least
+        })?;
+        Some(format!(
+            "the field {field:?}, which has what each cas expects (in a mapping, write `{field}: version` or `{field}: ignore`),"
+        ))
     }
 
     /// The field for what a `cas` expects, if it seems to have versions or digests in place of values.

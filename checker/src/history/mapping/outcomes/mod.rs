@@ -44,6 +44,8 @@ pub(super) struct Decision {
     error: Option<ValueId>,
     question: Option<u32>,
     pub(super) basis: Basis,
+    /// True if the record itself says that the operation found no value, or that its condition did not hold.
+    pub(super) is_refused: bool,
     /// `absent` or `mismatch`, if the operation has no condition that would explain it.
     pub(super) refusal: Option<Outcomes>,
 }
@@ -64,6 +66,10 @@ struct Usage<'a> {
     has_output: Vec<bool>,
     /// True if some record has no error at all, not even an empty one.
     has_null_error: bool,
+    /// True if some operation other than a read answers with a version.
+    has_new_versions: bool,
+    /// By function: true if some record says that its condition did not hold.
+    has_mismatch: Vec<bool>,
 }
 
 /// Decides each ending.
@@ -147,6 +153,8 @@ impl<'a> Usage<'a> {
             has_answer: vec![false; kinds.len()],
             has_output: vec![false; kinds.len()],
             has_null_error: false,
+            has_new_versions: false,
+            has_mismatch: vec![false; kinds.len()],
         };
         for (Ending { shape, .. }, signals) in endings {
             let f = usize::from(shape.f);
@@ -168,11 +176,14 @@ impl<'a> Usage<'a> {
                     usage.fillers.insert(signal.field);
                 }
             }
+            usage.has_mismatch[f] |= shape.answer == Answer::False
+                || signals.iter().any(|it| it.outcomes == Outcomes::MISMATCH);
             let may_be_ok =
                 |it: &Signal| it.outcomes.intersects(Outcomes::OK) || usage.is_condition(it);
             if shape.has_end && signals.iter().all(may_be_ok) {
                 usage.has_answer[f] |= matches!(shape.answer, Answer::Data | Answer::False);
                 usage.has_output[f] |= shape.has_output;
+                usage.has_new_versions |= shape.has_version && kinds[f] != Kind::Read;
                 usage.has_null_error |= signals.iter().all(|it| it.role != Role::Error);
             }
         }
@@ -488,6 +499,7 @@ impl<'a> Usage<'a> {
             error,
             question: None,
             basis: Basis::Settled,
+            is_refused: is_refused || shape.answer == Answer::False,
             refusal: (is_refused && kind == Kind::Other && !is_answer).then_some(outcome),
         }
     }

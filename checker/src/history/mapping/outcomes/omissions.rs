@@ -6,6 +6,21 @@ use super::super::statements::Meaning;
 use super::{Answer, Cell, Kind, Outcomes, Role, Shape, Signal, Source, Usage};
 
 impl Usage<'_> {
+    /// True if a conditional operation lacks the answer or the version that other writes have, and the file shows refusals in no
+    /// other way.
+    fn may_be_silent_refusal(&self, shape: Shape, signals: &[Signal], role: Role) -> bool {
+        let mut functions = self.kinds.iter().zip(&self.has_output);
+        let others_have_it = match role {
+            Role::Version => self.has_new_versions,
+            _ => functions.any(|(kind, has_output)| *has_output && *kind != Kind::Read),
+        };
+        others_have_it
+            && self.kind(shape).is_conditional()
+            && !(shape.has_output || shape.has_version)
+            && !self.has_mismatch[usize::from(shape.f)]
+            && self.condition(shape, signals).is_none()
+    }
+
     /// A field that is empty in a record without any trouble, where that may have a meaning.
     pub(super) fn omission<'v>(
         &self,
@@ -42,6 +57,12 @@ impl Usage<'_> {
                 }
                 Role::Ok | Role::Applied if is_usual && kind.is_conditional() => Outcomes::ANY,
                 Role::Applied if is_usual && kind != Kind::Read => Outcomes::ANY,
+                Role::Version if shape.has_version || !kind.is_conditional() => return None,
+                Role::Version | Role::Output
+                    if self.may_be_silent_refusal(shape, signals, role) =>
+                {
+                    Outcomes::ANY
+                }
                 Role::Found
                     if is_usual
                         && matches!(kind, Kind::Read | Kind::Delete)
@@ -75,7 +96,9 @@ impl Usage<'_> {
                 Role::Outcome if !self.has_read(shape) && (is_usual || kind != Kind::Read) => {
                     Outcomes::OK
                 }
-                _ if (role.tells_outcome() || (role == Role::Output && !shape.has_output))
+                _ if (role.tells_outcome()
+                    || role == Role::Version
+                    || (role == Role::Output && !shape.has_output))
                     && self
                         .layout
                         .mapping
