@@ -488,17 +488,6 @@ fn an_unknown_field_may_have_the_versions_that_a_cas_expects() {
 }
 
 #[test]
-fn one_field_can_have_the_version_that_is_read_and_the_one_that_is_expected() {
-    let sound = "op,value,start,end,tag,status\nwrite,10,1,2,,ok\nread,10,3,4,a,ok\ncas,11,5,6,a,ok\ncas,12,7,8,a,mismatch\n";
-    let broken = sound.replace("mismatch", "ok");
-    let mapping = json!({"fields": {"tag": "version"}});
-    assert_eq!(
-        [sound, &broken].map(|it| verdict(it, &mapping)),
-        [Valid, Invalid]
-    );
-}
-
-#[test]
 fn a_time_may_be_rounded_although_its_duration_is_exact() {
     for (anchor, times, expected) in [
         ("end", [2, 10, 12], Unknown),

@@ -23,17 +23,6 @@ pub(super) fn composite_key(record: &Record, cells: &Cells, layout: &Layout) -> 
     (is_composite && !record[Role::Key].is_null()).then(|| parts.collect())
 }
 
-/// True if the version in the record of a `cas` is the expected one, because no other field could have that.
-pub(super) fn expects_its_version(record: &Record, layout: &Layout) -> bool {
-    let given = record[Role::Input].or(&record[Role::Value]);
-    !record[Role::Version].is_null()
-        && layout.has_rows
-        && !layout.mapping.has(Role::Old)
-        && !layout.has(Role::Old)
-        && record[Role::New].is_null()
-        && !matches!(given, Cell::Other(it) if it.is_array())
-}
-
 pub(super) fn argument(
     record: &Record,
     kind: Kind,
@@ -42,9 +31,6 @@ pub(super) fn argument(
 ) -> Result<ValueId, Unexpected> {
     let (input, old, new) = (&record[Role::Input], &record[Role::Old], &record[Role::New]);
     let given = input.or(&record[Role::Value]);
-    if kind == Kind::Cas && expects_its_version(record, layout) {
-        return Ok(values.intern(&json!([record[Role::Version].value(), given.value()])));
-    }
     if kind == Kind::Cas {
         let has_old = !old.is_null() || layout.field(Role::Old).is_some();
         let is_pair = matches!(given, Cell::Other(it) if it.is_array()) && old.is_null();

@@ -329,12 +329,6 @@ impl Mapper {
     }
 
     #[inline]
-    fn is_insertion(&self, history: &History, head: Head) -> bool {
-        let mut insertions = self.layout.mapping.insertions.iter();
-        insertions.any(|it| *it == history.functions()[usize::from(head.f)])
-    }
-
-    #[inline]
     fn invoke(
         &self,
         history: &mut History,
@@ -343,7 +337,8 @@ impl Mapper {
         time: u64,
     ) -> Result<ValueId, Unexpected> {
         let kind = self.kinds[usize::from(head.f)];
-        let argument = if self.is_insertion(history, head) {
+        let mut insertions = self.layout.mapping.insertions.iter();
+        let argument = if insertions.any(|it| *it == history.functions()[usize::from(head.f)]) {
             let new = record[Role::New]
                 .or(&record[Role::Input])
                 .or(&record[Role::Value]);
@@ -371,15 +366,12 @@ impl Mapper {
         let row = history.len();
         let kind = self.kinds[usize::from(head.f)];
         let answer = contents::answer(record, kind, &self.layout);
-        let expects_its_version = kind == Kind::Cas
-            && contents::expects_its_version(record, &self.layout)
-            && !self.is_insertion(history, head);
         let shape = Shape {
             f: head.f,
             answer: contents::kind_of_answer(answer, &self.layout),
             has_output: !record[Role::Output].is_null(),
             has_end,
-            has_version: !record[Role::Version].is_null() && !expects_its_version,
+            has_version: !record[Role::Version].is_null(),
         };
         let f = &history.functions()[usize::from(head.f)];
         match answer
