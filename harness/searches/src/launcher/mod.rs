@@ -211,15 +211,15 @@ impl Launcher {
                 disk_mb = Some(DISK_MB);
             }
         }
-        if disk_mb.is_some() && place.kind() == Kind::Lab && programs::find("xfs_io").is_none() {
-            progress.log("install xfsprogs, for power cuts");
-            packages::install(&["xfsprogs"]).map_err(anyhow::Error::msg)?;
-        }
         if let Some(first) = plans
             .iter()
             .find(|plan| plan.system.services != Services::None)
         {
             return Self::prepare_services(place, first, &plans, progress);
+        }
+        if disk_mb.is_some() && place.kind() == Kind::Lab && programs::find("xfs_io").is_none() {
+            progress.log("install xfsprogs, for power cuts");
+            packages::install(&["xfsprogs"]).map_err(anyhow::Error::msg)?;
         }
         cluster::acquire_privileges(selector)?;
         let mut started_lab = None;
