@@ -4,8 +4,12 @@
 use std::borrow::Cow;
 use std::time::{Duration, Instant};
 
+use serde_json::json;
+
 use super::{questions, value_field};
-use crate::history::{Doubt, History, Process, Type, ValueId, order};
+use crate::history::mapping::odd_conditions;
+use crate::history::question::quoted;
+use crate::history::{Doubt, History, Process, Type, ValueId, name, order};
 use crate::model::custom::Call;
 use crate::model::link::Custom;
 use crate::model::options::{Level, Options};
@@ -34,6 +38,7 @@ pub(super) fn check(
     if let Some(reason) =
         value_field::doubt(history, &options.model, &report, &|it| check(it, false))
             .or_else(|| value_field::unrelated_answers(history, options, &report))
+            .or_else(|| placeholder_in_condition(history, options, &report, &check))
     {
         return withdrawn(report, &reason);
     }
@@ -61,6 +66,49 @@ fn withdrawn(report: Report, reason: &str) -> Report {
         figures: report.figures,
         ..Report::unknown(&report.model, reason)
     }
+}
+
+/// The reason to doubt a violation that is gone if an odd expected value, such as `(nil)`, stands for no value.
+fn placeholder_in_condition(
+    history: &History,
+    options: &Options,
+    report: &Report,
+    check: &dyn Fn(&History, bool) -> Report,
+) -> Option<String> {
+    if report.verdict != Verdict::Invalid || !history.origin().is_free_form {
+        return None;
+    }
+    let pair = |row: usize| {
+        history
+            .values()
+            .pair(history.row(row).value)
+            .unwrap_or_default()
+    };
+    let mut rows = odd_conditions(history);
+    rows.retain(|row| !questions::is_initial_value(&pair(*row)[0], options));
+    let first = *rows.first()?;
+    let mut other = history.clone();
+    for call in history.calls().unwrap_or_default().iter() {
+        let row = call.invoke as usize;
+        if rows.binary_search(&row).is_ok() {
+            let argument = other.values_mut().intern(&json!([null, pair(row)[1]]));
+            let echo = call
+                .completion()
+                .filter(|end| history.row(*end).value == history.row(row).value);
+            for row in echo.into_iter().chain([row]) {
+                other.set_value(row, argument);
+            }
+        }
+    }
+    (questions::check(&other, options, check).verdict != Verdict::Invalid).then(|| {
+        format!(
+            "the verdict depends on whether {} in the field {:?} ({}) stands for no value: under `outcomes` in a mapping, give \
+             it the meaning `empty` if it does, or else `ok`",
+            quoted(&name(pair(first)[0].take())),
+            field_with(history, "old").unwrap_or("value"),
+            history.place(first)
+        )
+    })
 }
 
 fn check_order(history: &History, check: Check) -> Report {

@@ -166,11 +166,14 @@ fn confirm_invalid(history: &History, options: &Options, report: Report, check: 
 }
 
 pub(super) fn is_initial(history: &History, options: &Options, row: usize) -> bool {
-    let answer = history.values().value(history.row(row).value);
+    is_initial_value(&history.values().value(history.row(row).value), options)
+}
+
+pub(super) fn is_initial_value(value: &Value, options: &Options) -> bool {
     let mut by_key = options.initial.as_object().into_iter().flatten();
-    answer == options.initial
-        || by_key.any(|it| *it.1 == answer)
-        || (answer == "" && options.model.name == "kv")
+    *value == options.initial
+        || by_key.any(|it| it.1 == value)
+        || (*value == "" && options.model.name == "kv")
 }
 
 /// By function: the answer of an operation that finds no value or is refused. None if it just fails then.

@@ -520,3 +520,61 @@ fn an_operation_with_two_open_fields_may_have_the_outcomes_of_both() {
     let log = "op,value,start,end,zip,zap\nwrite,1,1,2,ok,true\nread,1,3,4,ok,true\nwrite,2,5,6,ok,true\nwrite,3,7,8,fail,\nread,3,9,10,ok,true\n";
     assert_eq!(verdict(log, &json!({})), Unknown);
 }
+
+#[test]
+fn a_cas_may_expect_a_placeholder() {
+    for placeholder in ["(nil)", "-1"] {
+        let sound =
+            format!("op,value,old,start,end,applied\ncas,5,{placeholder},1,2,true\nread,5,,3,4,\n");
+        let broken = format!("{sound}cas,6,{placeholder},5,6,true\n");
+        for (meaning, expected) in [
+            ("OPEN", Unknown),
+            ("empty", Valid),
+            ("absent", Valid),
+            ("ok", Invalid),
+        ] {
+            let mapping = json!({"outcomes": {"old": {placeholder: meaning}}});
+            assert_eq!(
+                [&sound, &broken].map(|it| verdict(it, &mapping)),
+                [expected, Invalid],
+                "{mapping}"
+            );
+        }
+    }
+}
+
+#[test]
+fn the_type_of_an_answer_does_not_hide_its_code() {
+    let log = |operations: &[(&str, Value, &str)]| {
+        let events = operations.iter().flat_map(|(op, value, code)| {
+            [
+                json!({"client": 1, "dir": ">>", "op": op, "value": (*op == "write").then_some(value)}),
+                json!({"client": 1, "dir": "<<", "op": op, "value": value, "zap": code}),
+            ]
+        });
+        events.map(|it| it.to_string() + "\n").collect::<String>()
+    };
+    let start = [
+        ("write", json!(1), "FINE"),
+        ("read", json!(1), "FINE"),
+        ("write", json!(2), "FINE"),
+        ("read", json!(2), "FINE"),
+    ];
+    let sound = log(&[&start[..], &[("read", Value::Null, "LOST")]].concat());
+    let broken = log(&[
+        &start[..],
+        &[("write", json!(3), "NOPE"), ("read", json!(3), "FINE")],
+    ]
+    .concat());
+    let mut mapping =
+        json!({"fields": {"dir": "type"}, "outcomes": {"dir": {">>": "invoke", "<<": "ok"}}});
+    assert_eq!(
+        [&sound, &broken].map(|it| verdict(it, &mapping)),
+        [Unknown; 2]
+    );
+    mapping["outcomes"]["zap"] = json!({"FINE": "ok", "LOST": "unknown", "NOPE": "fail"});
+    assert_eq!(
+        [&sound, &broken].map(|it| verdict(it, &mapping)),
+        [Valid, Invalid]
+    );
+}

@@ -23,7 +23,7 @@ pub(crate) struct Origin {
     pub(crate) is_free_form: bool,
     /// The fields with the answers of reads, and with those of other operations.
     pub(crate) answer_fields: Option<[String; 2]>,
-    /// Answers that the mapping declares to be ordinary values.
+    /// Answers and expected values that the mapping declares to be ordinary values.
     pub(crate) plain_answers: HashSet<String>,
     /// In a copy, which has no `fields`: [`Origin::names_answers`] of the recording.
     named_answers: bool,

@@ -13,7 +13,7 @@ use super::cell::Cell;
 use super::names::{Kind, Word, is_one_of};
 use crate::history::entry::{Entry, entries};
 use crate::history::question::{Outcomes, Question};
-use crate::history::{History, ValueId, name};
+use crate::history::{History, Type, ValueId, name};
 
 const PLAIN_WRITES: &str = "write put set";
 
@@ -90,6 +90,47 @@ pub(crate) fn odd_answers_besides(
         }
     }
     odd
+}
+
+/// The invocations of `cas` that expect what nobody wrote, and what would be an odd answer of a read.
+pub(crate) fn odd_conditions(history: &History) -> Vec<usize> {
+    let kinds: Vec<Kind> = history.functions().iter().map(|f| Kind::of(f)).collect();
+    let changes = || {
+        let rows = history.rows().enumerate();
+        rows.map(|(row, op)| (row, op, kinds[history.function_of(row)]))
+            .filter(|(_, op, kind)| op.type_ == Type::Invoke && *kind != Kind::Read)
+    };
+    // Most conditions have a positive number, which spares parsing them.
+    let may_be_odd = |argument: ValueId| {
+        let json = history.values().json_bytes(argument).unwrap_or_default();
+        let mut expected = json.iter().take_while(|it| **it != b',');
+        json.starts_with(b"[-")
+            || !(json.starts_with(b"[null") || expected.any(|it| matches!(it, b'1'..=b'9')))
+    };
+    let written: LazyCell<HashSet<ValueId>, _> = LazyCell::new(|| {
+        changes()
+            .map(|(_, op, kind)| written_value(history, kind, op.value))
+            .collect()
+    });
+    let looks = LazyCell::new(|| Looks::of(history, &written));
+    let is_odd = |argument: ValueId| {
+        history
+            .values()
+            .pair(argument)
+            .is_some_and(|[expected, _]| {
+                !history
+                    .values()
+                    .find(&expected)
+                    .is_some_and(|it| written.contains(&it))
+                    && looks.doubt(&expected).is_some()
+                    && !history.origin().plain_answers.contains(&name(expected))
+            })
+    };
+    let conditions = changes().filter(|(_, op, kind)| *kind == Kind::Cas && may_be_odd(op.value));
+    conditions
+        .filter(|it| is_odd(it.1.value))
+        .map(|it| it.0)
+        .collect()
 }
 
 /// Numbers such as 9999 that may stand for "no value": they have more digits than any that was written, and were read from a key

@@ -184,14 +184,15 @@ impl Mapping {
         self.role(field).or(Role::usual(field)).is_some()
     }
 
-    /// True if a value with this meaning is no value of a field. An end that is `unknown` is none either.
+    /// True if a value with this meaning is no value of a field. Nor is an end that is `unknown`, or an expected value that is `absent`.
     pub(super) fn is_placeholder(&self, field: &str, meaning: Meaning) -> bool {
-        let is_time = || {
-            self.role(field)
-                .or_else(|| Role::usual(field))
-                .is_some_and(Role::is_time)
-        };
-        meaning == Meaning::Empty || (meaning == Meaning::Outcome(Outcomes::UNKNOWN) && is_time())
+        let role = || self.role(field).or_else(|| Role::usual(field));
+        match meaning {
+            Meaning::Empty => true,
+            Meaning::Outcome(Outcomes::UNKNOWN) => role().is_some_and(Role::is_time),
+            Meaning::Outcome(Outcomes::ABSENT) => role() == Some(Role::Old),
+            _ => false,
+        }
     }
 
     /// What a value of a field means in one operation, if the mapping says that separately.

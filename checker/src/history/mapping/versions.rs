@@ -126,7 +126,7 @@ impl Mapper {
             if !new.is_null() && !seen.insert((key, new)) {
                 known.give_up(history, *row, "a value is written twice");
             } else if !expected.is_null() && !known.values.contains_key(&(*key, expected.clone())) {
-                known.give_up(history, *row, &format!("no answer has the version {expected}; map it to `empty` if it stands for no value"));
+                known.give_up(history, *row, &format!("no answer has the version {expected}, so its value is unknown; only a placeholder for no value may be mapped to `empty`"));
             }
         }
         known

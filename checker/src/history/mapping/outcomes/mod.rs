@@ -439,7 +439,14 @@ impl<'a> Usage<'a> {
         decision.basis = match decisive {
             _ if type_.is_some() || !shape.has_end || decision.question.is_some() => Basis::Settled,
             None if condition.is_some() || shape.answer == Answer::False => Basis::Settled,
-            None if is_affirmed || signals.iter().any(Signal::is_stated) => Basis::Affirmed,
+            // An event's type only says that it is an answer.
+            None if is_affirmed
+                || signals
+                    .iter()
+                    .any(|it| it.is_stated() && it.role != Role::Type) =>
+            {
+                Basis::Affirmed
+            }
             None => Basis::Assumed,
             Some(it) if it.is_stated() || error.is_some() => Basis::Settled,
             Some(it) if it.source == Source::Generic || outcomes == Outcomes::FAIL => {
