@@ -2,6 +2,7 @@
 //!
 //! The styles are the same each time, unless `ORDEAL_SEED` chooses others.
 
+mod conditions;
 mod statements;
 mod store;
 mod style;

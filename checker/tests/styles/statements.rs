@@ -5,7 +5,7 @@ use ordeal_checker::history::{Format, Mapping, ReadOptions};
 use serde_json::{Value, json};
 
 /// Also requires that a converted copy has the same verdict.
-fn verdict(text: &str, mapping: &Value) -> Verdict {
+pub(super) fn verdict(text: &str, mapping: &Value) -> Verdict {
     let mapping: Mapping = serde_json::from_value(mapping.clone()).unwrap();
     let verdict = super::report(&[("log".into(), text.into())], &mapping).verdict;
     if let Ok(read) = mapping.read(text.as_bytes(), ReadOptions::default()) {
@@ -17,19 +17,6 @@ fn verdict(text: &str, mapping: &Value) -> Verdict {
         );
     }
     verdict
-}
-
-#[test]
-fn a_read_has_no_condition_that_could_fail() {
-    let lost = "client,op,value,old,start,end,rows\n1,write,5,,1,2,1\n1,cas,7,6,3,4,0\n1,read,5,,5,6,1\n1,read,,,7,8,0\n";
-    let sound = lost.replace("read,,,7,8,0", "read,5,,7,8,1");
-    for (meaning, expected) in [("mismatch", Unknown), ("absent", Invalid)] {
-        let mapping = json!({"outcomes": {"rows": {"1": "ok", "0": meaning}}});
-        assert_eq!(
-            [lost, &sound].map(|it| verdict(it, &mapping)),
-            [expected, Valid]
-        );
-    }
 }
 
 #[test]
@@ -168,113 +155,6 @@ fn operations_of_different_models_are_asked_for_as_the_file_spells_them() {
 }
 
 #[test]
-fn a_flag_that_is_left_out_when_it_is_false_is_a_question() {
-    let sound = "op,value,old,start,end,swap\nwrite,5,,1,2,\ncas,6,5,3,4,done\ncas,7,5,5,6,\nread,6,,7,8,\n";
-    let broken = sound.replace("cas,7,5", "cas,7,6");
-    for role in ["outcome", "output"] {
-        let mut mapping = json!({"fields": {"swap": role}, "outcomes": {"swap": {"done": "ok"}}});
-        assert_eq!(
-            [sound, &broken].map(|it| verdict(it, &mapping)),
-            [Unknown; 2],
-            "{role}"
-        );
-        mapping["outcomes"]["swap of cas"] = json!({"null": "mismatch"});
-        assert_eq!(
-            [sound, &broken].map(|it| verdict(it, &mapping)),
-            [Valid, Invalid],
-            "{role}"
-        );
-    }
-}
-
-#[test]
-fn a_field_that_only_some_writes_have_may_be_their_condition() {
-    let plain = "write,2,3,4,200,\nwrite,3,5,6,200,\nwrite,4,7,8,200,\nwrite,5,9,10,200,\nread,5,11,12,200,\n";
-    let sound = format!("op,value,start,end,status,mode\nwrite,1,1,2,200,NX\n{plain}");
-    let [broken, other] = ["NX", "XX"].map(|mode| format!("{sound}write,6,13,14,200,{mode}\n"));
-    for (mapping, expected) in [
-        (json!({}), [Unknown; 3]),
-        (
-            json!({"operations": {"write with mode=NX": "put if absent"}}),
-            [Valid, Invalid, Unknown],
-        ),
-        (json!({"fields": {"mode": "ignore"}}), [Valid; 3]),
-    ] {
-        assert_eq!(
-            [&sound, &broken, &other].map(|it| verdict(it, &mapping)),
-            expected,
-            "{mapping}"
-        );
-    }
-    let refused = format!("op,value,start,end,status,mode\nwrite,1,1,2,412,\n{plain}");
-    for (meaning, expected) in [("mismatch", Unknown), ("fail", Valid)] {
-        assert_eq!(
-            verdict(&refused, &json!({"outcomes": {"status": {"412": meaning}}})),
-            expected
-        );
-    }
-}
-
-#[test]
-fn a_cas_that_expects_versions_proves_no_violation() {
-    for ([a, b, c], expected) in [
-        ([1, 2, 3], Unknown),
-        ([10, 11, 12], Valid),
-        ([10, 11, 3], Invalid),
-    ] {
-        let log = format!(
-            "op,value,old,start,end\nwrite,10,,1,2\ncas,11,{a},3,4\ncas,12,{b},5,6\ncas,13,{c},7,8\nread,13,,9,10\n"
-        );
-        assert_eq!(verdict(&log, &json!({})), expected);
-    }
-}
-
-#[test]
-fn a_version_stands_for_its_value() {
-    let sound = "op,value,old,start,end,tag,status\nwrite,10,,1,2,a,ok\ncas,11,a,3,4,b,ok\ncas,12,a,5,6,,mismatch\nread,11,,7,8,b,ok\n";
-    for (last, expected) in [
-        ("cas,13,b,9,10,c,ok", Valid),
-        ("cas,13,z,9,10,,mismatch", Valid),
-        ("cas,13,a,9,10,c,ok", Invalid),
-        ("cas,13,b,9,10,,mismatch", Invalid),
-        ("cas,13,z,9,10,c,ok", Unknown),
-        ("cas,13,b,9,10,a,ok", Unknown),
-        ("cas,10,b,9,10,c,ok", Unknown),
-        ("cas,13,z,9,10,c,ok\nread,11,,11,12,b,ok", Invalid),
-        ("write,11,,9,10,,timeout\ncas,13,b,11,12,,mismatch", Unknown),
-    ] {
-        assert_eq!(
-            verdict(
-                &format!("{sound}{last}\n"),
-                &json!({"fields": {"tag": "version"}})
-            ),
-            expected,
-            "{last}"
-        );
-    }
-}
-
-#[test]
-fn a_cas_without_a_new_version_may_have_been_refused() {
-    let start = "op,value,old,start,end,tag,status\nwrite,10,,1,2,a,ok\ncas,11,a,3,4,b,ok\n";
-    let sound = format!("{start}cas,12,a,5,6,,ok\nread,11,,7,8,b,ok\n");
-    let broken = format!("{start}cas,12,b,5,6,,ok\nread,12,,7,8,c,ok\n");
-    let mut mapping = json!({"fields": {"tag": "version"}});
-    assert_eq!(
-        [&sound, &broken].map(|it| verdict(it, &mapping)),
-        [Unknown; 2]
-    );
-    for (meaning, expected) in [("mismatch", [Valid, Invalid]), ("ok", [Invalid, Valid])] {
-        mapping["outcomes"] = json!({"tag of cas": {"null": meaning}});
-        assert_eq!(
-            [&sound, &broken].map(|it| verdict(it, &mapping)),
-            expected,
-            "{meaning}"
-        );
-    }
-}
-
-#[test]
 fn a_value_can_be_within_a_text_or_deep_in_an_object() {
     let log = |reply: fn(u64) -> Value, last| {
         let records = (1..=9).flat_map(|it| [
@@ -353,16 +233,6 @@ fn the_parameters_of_a_url_are_no_part_of_its_key() {
 }
 
 #[test]
-fn a_cas_with_an_unknown_version_and_an_unclear_answer_proves_no_violation() {
-    let log =
-        "op,arg,old,start,end,tag,result\nwrite,10,,1,2,a,\ncas,11,z,3,4,,0\nread,,,5,6,a,10\n";
-    assert_eq!(
-        verdict(log, &json!({"fields": {"tag": "version"}})),
-        Unknown
-    );
-}
-
-#[test]
 fn a_system_that_loses_every_write_is_still_invalid() {
     for initial in [json!(null), json!(50)] {
         let rounds =
@@ -374,36 +244,6 @@ fn a_system_that_loses_every_write_is_still_invalid() {
         let mut options = super::options();
         options.initial = initial;
         assert_eq!(ordeal_checker::check(&history, &options).verdict, Invalid);
-    }
-}
-
-#[test]
-fn a_missing_field_may_be_the_only_sign_of_a_refusal() {
-    for (of_all, of_success) in [("", "true"), ("#", "#")] {
-        let row = |at: u64, op: &str, cell: &str| {
-            format!(
-                "1,{op},{},{},OK,{}\n",
-                2 * at,
-                2 * at + 1,
-                cell.replace('#', &at.to_string())
-            )
-        };
-        let mut log = "client,op,value,old,start,end,status,zap\n".to_owned();
-        for value in 1..9 {
-            log += &row(2 * value, &format!("write,{value},"), of_all);
-            log += &row(2 * value + 1, &format!("read,{value},"), of_all);
-        }
-        log += &row(20, "cas,9,8", of_success);
-        let with = |last: String| verdict(&(log.clone() + &last), &json!({}));
-        assert_eq!(with(row(21, "cas,7,3", "")), Unknown);
-        assert_eq!(
-            with(row(21, "cas,7,9", "") + &row(22, "read,7,", of_all)),
-            Unknown
-        );
-        assert_eq!(
-            with(row(21, "cas,7,3", "") + &row(22, "read,2,", of_all)),
-            Invalid
-        );
     }
 }
 
@@ -421,37 +261,6 @@ fn a_list_of_arguments_is_not_taken_for_the_written_value() {
     let mapping = json!({"fields": {"args.0": "input", "args.1": "new"}});
     assert_eq!(
         [sound, &stale].map(|it| verdict(it, &mapping)),
-        [Valid, Invalid]
-    );
-}
-
-#[test]
-fn a_proof_does_not_rest_on_a_cas_that_may_have_been_refused() {
-    let log = "client,op,key,input,old,output,start,end\n1,write,a,5,,,1,2\n1,cas,a,6,5,true,3,4\n1,cas,a,7,4,6,5,6\n\
-               1,write,b,1,,,7,8\n1,write,b,2,,,9,10\n1,read,b,,,1,11,12\n";
-    let report = ordeal_checker::check(&crate::read_text(log), &ordeal_checker::Options::default());
-    assert_eq!(report.verdict, Invalid);
-    let reason = report.reason.unwrap();
-    assert!(
-        reason.contains("key \"b\"") && !reason.contains("more key"),
-        "{reason}"
-    );
-}
-
-#[test]
-fn a_conditional_write_without_the_answer_of_other_writes_may_have_been_refused() {
-    let sound = "op,value,start,end,reply\nset,5,1,2,OK\nsetnx,6,3,4,\nget,,5,6,5\n";
-    let broken =
-        "op,value,start,end,reply\nsetnx,5,1,2,OK\ndelete,,3,4,\nsetnx,6,5,6,\nget,,7,8,6\n";
-    let mut mapping =
-        json!({"operations": {"setnx": "put if absent", "set": "write", "get": "read"}});
-    assert_eq!(
-        [sound, broken].map(|it| verdict(it, &mapping)),
-        [Unknown; 2]
-    );
-    mapping["outcomes"] = json!({"reply of setnx": {"null": "mismatch", "OK": "ok"}});
-    assert_eq!(
-        [sound, broken].map(|it| verdict(it, &mapping)),
         [Valid, Invalid]
     );
 }
@@ -475,19 +284,6 @@ fn a_word_of_an_unknown_text_may_be_the_key() {
 }
 
 #[test]
-fn an_unknown_field_may_have_the_versions_that_a_cas_expects() {
-    let start = "op,value,old,start,end,tag,status\nwrite,10,,1,2,a,ok\nread,10,,3,4,a,ok\n";
-    let logs =
-        ["cas,11,a,5,6,b,ok", "cas,11,a,5,6,,mismatch"].map(|last| format!("{start}{last}\n"));
-    for (mapping, expected) in [
-        (json!({}), [Unknown; 2]),
-        (json!({"fields": {"tag": "version"}}), [Valid, Invalid]),
-    ] {
-        assert_eq!(logs.each_ref().map(|it| verdict(it, &mapping)), expected);
-    }
-}
-
-#[test]
 fn a_time_may_be_rounded_although_its_duration_is_exact() {
     for (anchor, times, expected) in [
         ("end", [2, 10, 12], Unknown),
@@ -504,43 +300,9 @@ fn a_time_may_be_rounded_although_its_duration_is_exact() {
 }
 
 #[test]
-fn a_refused_cas_suggests_no_initial_value() {
-    let log = "op,value,old,start,end,applied\ncas,2,1,1,2,false\nwrite,3,,3,4,\nwrite,4,,5,6,\nread,3,,7,8,\n";
-    let report = ordeal_checker::check(&crate::read_text(log), &ordeal_checker::Options::default());
-    assert_eq!(report.verdict, Invalid);
-    assert!(
-        report.notes.iter().all(|it| !it.contains("--initial")),
-        "{:?}",
-        report.notes
-    );
-}
-
-#[test]
 fn an_operation_with_two_open_fields_may_have_the_outcomes_of_both() {
     let log = "op,value,start,end,zip,zap\nwrite,1,1,2,ok,true\nread,1,3,4,ok,true\nwrite,2,5,6,ok,true\nwrite,3,7,8,fail,\nread,3,9,10,ok,true\n";
     assert_eq!(verdict(log, &json!({})), Unknown);
-}
-
-#[test]
-fn a_cas_may_expect_a_placeholder() {
-    for placeholder in ["(nil)", "-1"] {
-        let sound =
-            format!("op,value,old,start,end,applied\ncas,5,{placeholder},1,2,true\nread,5,,3,4,\n");
-        let broken = format!("{sound}cas,6,{placeholder},5,6,true\n");
-        for (meaning, expected) in [
-            ("OPEN", Unknown),
-            ("empty", Valid),
-            ("absent", Valid),
-            ("ok", Invalid),
-        ] {
-            let mapping = json!({"outcomes": {"old": {placeholder: meaning}}});
-            assert_eq!(
-                [&sound, &broken].map(|it| verdict(it, &mapping)),
-                [expected, Invalid],
-                "{mapping}"
-            );
-        }
-    }
 }
 
 #[test]
@@ -575,6 +337,23 @@ fn the_type_of_an_answer_does_not_hide_its_code() {
     mapping["outcomes"]["zap"] = json!({"FINE": "ok", "LOST": "unknown", "NOPE": "fail"});
     assert_eq!(
         [&sound, &broken].map(|it| verdict(it, &mapping)),
+        [Valid, Invalid]
+    );
+}
+
+#[test]
+fn a_code_for_a_failure_does_not_overrule_a_flag_for_doubt() {
+    let sound = "op,value,start,end,code,unsure\nwrite,5,1,2,0,false\nwrite,6,3,4,9,true\nread,6,5,6,0,false\n";
+    let broken = sound.replace("true", "false");
+    let mut mapping =
+        json!({"fields": {"unsure": "unknown"}, "outcomes": {"code": {"0": "ok", "9": "fail"}}});
+    assert_eq!(
+        [sound, &broken].map(|it| verdict(it, &mapping)),
+        [Unknown, Invalid]
+    );
+    mapping["outcomes"]["unsure"] = json!({"true": "unknown"});
+    assert_eq!(
+        [sound, &broken].map(|it| verdict(it, &mapping)),
         [Valid, Invalid]
     );
 }

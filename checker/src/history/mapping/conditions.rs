@@ -7,14 +7,33 @@ use hashbrown::HashSet;
 use super::Mapper;
 use super::cell::Cell;
 use super::layout::{Cells, Layout};
-use super::names::{Kind, is_write};
-use super::outcomes::Decision;
-use super::statements::{PUT_IF_ABSENT, WITH, is_about};
+use super::names::{Kind, Role, is_write};
+use super::outcomes::{Basis, Decision};
+use super::statements::{Meaning, PUT_IF_ABSENT, WITH, is_about};
 use super::suspects::{PROOFS_MIN, is_explained};
 use crate::history::question::Outcomes;
 use crate::history::{Doubt, History, Type, Unexpected};
 
 impl Layout {
+    /// An entry of the mapping for a field that tells refusals by its absence, if the whole file lacks that field.
+    fn missing_flag(&self) -> Option<&String> {
+        let flags = self
+            .mapping
+            .fields
+            .iter()
+            .filter(|it| it.role == Role::Applied);
+        let is_omission = |(value, meaning): &(String, Meaning)| {
+            value == "null" && *meaning == Meaning::Outcome(Outcomes::MISMATCH)
+        };
+        let omissions = self
+            .mapping
+            .outcomes
+            .iter()
+            .filter(|it| it.1.iter().any(is_omission));
+        let mut entries = flags.map(|it| &it.name).chain(omissions.map(|it| &it.0));
+        entries.find(|entry| !self.names.iter().any(|field| is_about(entry, field)))
+    }
+
     /// `set with mode` or `set with mode=NX`, if the mapping tells such operations apart and the record has that field.
     pub(super) fn variant_name(&self, operation: &str, cells: &Cells) -> Option<String> {
         let mut own = self.mapping.variants().filter(|it| it.0 == operation);
@@ -42,6 +61,14 @@ impl Mapper {
             for what in self.options(history) {
                 history.add_unread(what);
             }
+        }
+        let mut endings = self.endings.distinct.iter().zip(decisions);
+        let has_assumed_condition = endings.any(|(ending, decision)| {
+            self.kinds[usize::from(ending.shape.f)].is_conditional()
+                && matches!(decision.basis, Basis::Assumed | Basis::Affirmed)
+        });
+        if let Some(field) = self.layout.missing_flag().filter(|_| has_assumed_condition) {
+            history.add_unread(format!("the mapping's entry {field:?}, whose field no record has (it is misspelt, or no condition ever held),"));
         }
         if decisions.iter().any(|it| it.refusal.is_some()) {
             self.settle_refusals(history, decisions)?;

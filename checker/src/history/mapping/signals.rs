@@ -121,6 +121,15 @@ impl<'a> Signal<'a> {
         if self.source == Source::Generic || !self.outcomes.is_single() {
             return detail;
         }
+        // A code may mean a failure only if the operation is not in doubt.
+        if self.role == Role::Unknown && detail.is_stated() {
+            let outcomes = if self.is_stated() {
+                self.outcomes
+            } else {
+                both.outcomes
+            };
+            return Signal { outcomes, ..self };
+        }
         if detail.is_stated() {
             let is_too_broad = detail.source == Source::Pattern && is_refusal(self);
             return if is_too_broad { self } else { detail };

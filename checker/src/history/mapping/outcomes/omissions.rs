@@ -6,15 +6,16 @@ use super::super::statements::Meaning;
 use super::{Answer, Cell, Kind, Outcomes, Role, Shape, Signal, Source, Usage};
 
 impl Usage<'_> {
-    /// True if a conditional operation lacks the answer or the version that other writes have, and the file shows refusals in no
+    /// True if a conditional operation lacks its flag, or the answer or the version that other writes have, and the file shows refusals in no
     /// other way.
     fn may_be_silent_refusal(&self, shape: Shape, signals: &[Signal], role: Role) -> bool {
         let mut functions = self.kinds.iter().zip(&self.has_output);
-        let others_have_it = match role {
+        let is_expected = match role {
+            Role::Applied => true,
             Role::Version => self.has_new_versions,
             _ => functions.any(|(kind, has_output)| *has_output && *kind != Kind::Read),
         };
-        others_have_it
+        is_expected
             && self.kind(shape).is_conditional()
             && !(shape.has_output || shape.has_version)
             && !self.has_mismatch[usize::from(shape.f)]
@@ -58,7 +59,7 @@ impl Usage<'_> {
                 Role::Ok | Role::Applied if is_usual && kind.is_conditional() => Outcomes::ANY,
                 Role::Applied if is_usual && kind != Kind::Read => Outcomes::ANY,
                 Role::Version if shape.has_version || !kind.is_conditional() => return None,
-                Role::Version | Role::Output
+                Role::Applied | Role::Version | Role::Output
                     if self.may_be_silent_refusal(shape, signals, role) =>
                 {
                     Outcomes::ANY
