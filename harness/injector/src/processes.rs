@@ -1,6 +1,6 @@
 //! Inspects and stops processes through `/proc`. Any of them may end at any time.
 
-use std::fs::{read_dir, read_to_string};
+use std::fs::{read_dir, read_link, read_to_string};
 
 use procfs::process::{Process, Status};
 
@@ -10,6 +10,13 @@ fn status(thread: i32) -> Option<Status> {
 
 pub(crate) fn process_of(thread: i32) -> Option<i32> {
     Some(status(thread)?.tgid)
+}
+
+/// True if a thread runs this program, as the agent does.
+pub(crate) fn runs_this_program(thread: i32) -> bool {
+    let own = read_link("/proc/self/exe");
+    read_link(format!("/proc/{thread}/exe"))
+        .is_ok_and(|program| own.is_ok_and(|own| own == program))
 }
 
 fn has(signals: u64, signal: i32) -> bool {

@@ -126,10 +126,11 @@ impl Disk {
         self.find(INodeNo(entry.parent.1), &entry.name)
     }
 
-    pub(super) fn remove(&self, entry: &Entry, flags: AtFlags) -> Result<()> {
+    /// `call` is None if the system did not make it.
+    pub(super) fn remove(&self, call: Option<Call>, entry: &Entry, flags: AtFlags) -> Result<()> {
         let remove = || rustix::fs::unlinkat(&*entry.folder, &entry.name, flags);
         self.change(
-            (Some(Call::Remove), &[]),
+            (call, &[]),
             || vec![entry.full_name()],
             |ledgers| ledgers.change_names(&Change::Removed(entry.clone(), entry.open()?), remove),
             |it| {

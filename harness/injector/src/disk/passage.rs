@@ -16,7 +16,7 @@ use super::files::{Disk, Handle, Result};
 use super::gate::{Caller, Execute};
 use super::name;
 use super::names::Entry;
-use crate::Call;
+use crate::{Call, processes};
 
 /// How long the kernel may cache names and attributes. Only power cuts bypass it.
 const CACHE_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -136,8 +136,16 @@ impl Disk {
         flags: AtFlags,
         reply: ReplyEmpty,
     ) {
+        // The agent deletes the data of a node that joins again. That is no step of the system, and no fault may strike it.
+        if processes::runs_this_program(request.pid().cast_signed()) {
+            let entry = self.entry(name.0, name.1);
+            return answer(reply, entry.and_then(|it| self.remove(None, &it, flags)));
+        }
         self.on_names((request, Call::Remove), [name], move |disk, entries| {
-            answer(reply, entries.and_then(|it| disk.remove(&it[0], flags)));
+            answer(
+                reply,
+                entries.and_then(|it| disk.remove(Some(Call::Remove), &it[0], flags)),
+            );
         });
     }
 

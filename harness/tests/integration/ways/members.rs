@@ -41,6 +41,27 @@ fn a_panic_of_a_node_that_joins_again_is_invalid() {
 }
 
 #[test]
+fn a_disk_fault_does_not_strike_the_deletion_of_a_former_members_data() {
+    let Some(site) = site() else { return };
+    let disk = "  - {disk: {fail: remove, on: n2}, at: 0s, for: 3s}\n";
+    let playbook = PLAYBOOK
+        .replace("during: 500ms, after: 3s", "during: 3s, after: 1s")
+        .replace("faults:\n", &format!("faults_at_once: 2\nfaults:\n{disk}"))
+        .replace("n2}, at: 0s}", "n2}, at: 300ms}")
+        .replace("from: recovery, at: 1s", "at: 1s");
+    site.folder().write("test.yaml", playbook);
+    // The server itself deletes nothing, so the fault has no effect.
+    site.ordeal("run test.yaml --set system.flaw=none").exits(2);
+    let results = site.latest("results.json");
+    let faults = results["faults"].as_array().unwrap();
+    let changes = faults.iter().filter(|it| it["kind"] == "membership");
+    assert_eq!(
+        Vec::from_iter(changes.map(|it| &it["outcome"])),
+        ["effective"; 2]
+    );
+}
+
+#[test]
 fn a_change_that_ends_in_an_error_is_replayed_and_reported() {
     let Some(site) = site() else { return };
     site.ordeal("run test.yaml --set system.flaw=panics-at-a-removal")
