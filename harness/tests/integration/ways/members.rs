@@ -56,7 +56,7 @@ fn a_disk_fault_does_not_strike_the_deletion_of_a_former_members_data() {
     let faults = results["faults"].as_array().unwrap();
     let changes = faults.iter().filter(|it| it["kind"] == "membership");
     assert_eq!(
-        Vec::from_iter(changes.map(|it| &it["outcome"])),
+        changes.map(|it| &it["outcome"]).collect::<Vec<_>>(),
         ["effective"; 2]
     );
 }
