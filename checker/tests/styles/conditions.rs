@@ -261,3 +261,14 @@ fn a_flag_that_no_record_has_does_not_make_each_cas_succeed() {
         );
     }
 }
+
+#[test]
+fn a_release_needs_no_flag_although_an_acquisition_has_one() {
+    let sound =
+        "client,op,start,end,acquired\n1,acquire,1,2,true\n1,release,3,4,\n2,acquire,5,6,true\n";
+    let broken = format!("{sound}1,acquire,7,8,true\n");
+    let options = ordeal_checker::Options::new(ordeal_checker::models::mutex::MODEL);
+    let verdicts =
+        [sound, &broken].map(|it| ordeal_checker::check(&crate::read_text(it), &options).verdict);
+    assert_eq!(verdicts, [Valid, Invalid]);
+}

@@ -6,8 +6,7 @@ use super::super::statements::Meaning;
 use super::{Answer, Cell, Kind, Outcomes, Role, Shape, Signal, Source, Usage};
 
 impl Usage<'_> {
-    /// True if a conditional operation lacks its flag, or the answer or the version that other writes have, and the file shows refusals in no
-    /// other way.
+    /// True if a `cas` lacks its flag, or the answer or the version that other writes have, and the file shows refusals in no other way.
     fn may_be_silent_refusal(&self, shape: Shape, signals: &[Signal], role: Role) -> bool {
         let mut functions = self.kinds.iter().zip(&self.has_output);
         let is_expected = match role {
@@ -16,7 +15,7 @@ impl Usage<'_> {
             _ => functions.any(|(kind, has_output)| *has_output && *kind != Kind::Read),
         };
         is_expected
-            && self.kind(shape).is_conditional()
+            && self.kind(shape) == Kind::Cas
             && !(shape.has_output || shape.has_version)
             && !self.has_mismatch[usize::from(shape.f)]
             && self.condition(shape, signals).is_none()
