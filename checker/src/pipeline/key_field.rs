@@ -147,7 +147,7 @@ fn field_with_key_inside<'a>(history: &'a History, options: &Options) -> Option<
     })
 }
 
-/// None for a value that is no text.
+/// The words of a text. Any other value has none.
 fn words(history: &History, value: ValueId) -> impl Iterator<Item = &[u8]> {
     let json = history
         .values()

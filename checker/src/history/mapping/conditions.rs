@@ -62,6 +62,17 @@ impl Mapper {
                 history.add_unread(what);
             }
         }
+        let conditions = self
+            .layout
+            .mapping
+            .outcomes_of(self.layout.field(Role::Old).unwrap_or_default());
+        let ordinary = conditions
+            .iter()
+            .filter(|it| it.1 == Meaning::Outcome(Outcomes::OK));
+        history
+            .origin_mut()
+            .plain_answers
+            .extend(ordinary.map(|it| it.0.clone()));
         let mut endings = self.endings.distinct.iter().zip(decisions);
         let has_assumed_condition = endings.any(|(ending, decision)| {
             self.kinds[usize::from(ending.shape.f)].is_conditional()

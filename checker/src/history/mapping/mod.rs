@@ -31,7 +31,7 @@ use serde_json::{Map, Value};
 
 use super::clock::{Clock, Stamp};
 use super::columns::locate;
-use super::question::{ADVICE, Outcomes};
+use super::question::ADVICE;
 use super::steps::is_transaction;
 use super::{Doubt, History, Process, TimeUnit, Type, Unexpected, ValueId, order};
 pub(super) use cell::Cell;
@@ -46,7 +46,6 @@ pub(super) use names::has_other_completions;
 pub(crate) use names::{Kind, is_one_of};
 pub(crate) use odd_answers::{odd_answers, odd_answers_besides, odd_conditions, written_value};
 pub use statements::Mapping;
-use statements::Meaning;
 pub(super) use statements::Mode;
 use suspects::Completion;
 pub(crate) use suspects::is_explained;
@@ -459,17 +458,6 @@ impl Mapper {
             ));
         }
         self.settle_outcomes(history)?;
-        let conditions = self
-            .layout
-            .mapping
-            .outcomes_of(self.layout.field(Role::Old).unwrap_or_default());
-        let ordinary = conditions
-            .iter()
-            .filter(|it| it.1 == Meaning::Outcome(Outcomes::OK));
-        history
-            .origin_mut()
-            .plain_answers
-            .extend(ordinary.map(|it| it.0.clone()));
         self.endings = Endings::default();
         if self.layout.is_nested {
             history.doubt(Doubt::Zeros);
