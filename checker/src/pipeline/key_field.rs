@@ -8,7 +8,8 @@ use hashbrown::{HashMap, HashSet};
 use serde_json::Value;
 
 use crate::history::clock::has_word;
-use crate::history::mapping::{Kind, is_explained, written_value};
+use crate::history::mapping::accesses::written_value;
+use crate::history::mapping::{Kind, is_explained};
 use crate::history::question::{ADVICE, quoted};
 use crate::history::{History, Process, Type, ValueId, name};
 use crate::model::options::Options;

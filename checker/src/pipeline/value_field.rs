@@ -5,7 +5,8 @@ use serde_json::Value;
 
 use super::key_field::POSSIBLE_KEYS;
 use super::questions::{QUESTIONS, is_initial};
-use crate::history::mapping::{Kind, is_explained, written_value};
+use crate::history::mapping::accesses::{self, Access, accesses, written_value, written_values};
+use crate::history::mapping::{Kind, is_explained};
 use crate::history::operation::abridged;
 use crate::history::question::{ADVICE, quoted};
 use crate::history::{History, Process, Type, ValueId, name};
@@ -122,9 +123,7 @@ pub(super) fn unrelated_answers(
     {
         return None;
     }
-    let kinds: Vec<Kind> = history.functions().iter().map(|f| Kind::of(f)).collect();
-    if let Some(row) =
-        read_of_another_key(history, &kinds).filter(|it| !is_initial(history, options, *it))
+    if let Some(row) = read_of_another_key(history).filter(|it| !is_initial(history, options, *it))
     {
         let key = history.values().json(history.row(row).key);
         return Some(format!(
@@ -133,7 +132,7 @@ pub(super) fn unrelated_answers(
             history.place(row)
         ));
     }
-    if let Some(rows) = part_of_an_argument(history, &kinds) {
+    if let Some(rows) = part_of_an_argument(history) {
         let [part, whole] = rows.map(|row| {
             let op = history.op(row);
             format!("{} {} ({})", op.f, abridged(&op.value), history.place(row))
@@ -145,19 +144,15 @@ pub(super) fn unrelated_answers(
     }
     let (mut written, mut reads) = (HashSet::new(), Vec::new());
     let text = |value| name(history.values().value(value));
-    for (row, op) in history.rows().enumerate() {
-        match (op.type_, kinds[history.function_of(row)]) {
-            (Type::Ok, Kind::Read)
-                if !op.value.is_null()
-                    && (written.contains(&text(op.value)) || is_initial(history, options, row)) =>
-            {
-                return None;
-            }
-            (Type::Ok, Kind::Read) => reads.push((row, op.value)),
-            (Type::Invoke, kind) if kind != Kind::Read => {
-                written.insert(text(written_value(history, kind, op.value)));
-            }
-            _ => {}
+    for it in accesses(history) {
+        if !it.is_read() {
+            written.insert(text(written_value(history, it.kind, it.value)));
+        } else if !it.value.is_null()
+            && (written.contains(&text(it.value)) || is_initial(history, options, it.row))
+        {
+            return None;
+        } else {
+            reads.push((it.row, it.value));
         }
     }
     // A system can lose everything, so answers of null only count if the real ones may be in another field.
@@ -178,74 +173,51 @@ pub(super) fn unrelated_answers(
 }
 
 /// A read or a `cas` that returns or expects what was only written within a list or an object, and that write.
-fn part_of_an_argument(history: &History, kinds: &[Kind]) -> Option<[usize; 2]> {
-    let ops = || {
-        history
-            .rows()
-            .enumerate()
-            .map(|(row, op)| (row, op, kinds[history.function_of(row)]))
-    };
-    let writes = || ops().filter(|(_, op, kind)| op.type_ == Type::Invoke && *kind != Kind::Read);
+fn part_of_an_argument(history: &History) -> Option<[usize; 2]> {
     // The argument of a `cas` is itself a list.
-    writes().find(|(_, op, kind)| {
-        let json = history.values().json_bytes(op.value).unwrap_or_default();
+    accesses::writes(history).find(|it| {
+        let json = history.values().json_bytes(it.value).unwrap_or_default();
         json.iter()
-            .skip(usize::from(*kind == Kind::Cas))
+            .skip(usize::from(it.kind == Kind::Cas))
             .any(|it| b"[{".contains(it))
     })?;
-    let side = |value: ValueId, kind: Kind, at: usize| {
+    let side = |Access { value, kind, .. }, at: usize| {
         let pair = history.values().pair(value).filter(|_| kind == Kind::Cas);
         pair.map_or_else(|| history.values().value(value), |mut it| it[at].take())
     };
     let (mut written, mut parts) = (HashSet::new(), HashMap::new());
-    for (row, op, kind) in writes() {
-        let value = side(op.value, kind, 1);
+    for write in accesses::writes(history) {
+        let value = side(write, 1);
         let inner: Vec<&Value> = match &value {
             Value::Array(items) => items.iter().collect(),
             Value::Object(fields) => fields.values().collect(),
             _ => Vec::new(),
         };
         for part in inner.into_iter().filter(|it| !it.is_null()) {
-            parts.entry(name(part.clone())).or_insert(row);
+            parts.entry(name(part.clone())).or_insert(write.row);
         }
         written.insert(name(value));
     }
-    let mut observations = ops().filter(|(_, op, kind)| {
-        matches!(
-            (op.type_, kind),
-            (Type::Ok, Kind::Read) | (Type::Invoke, Kind::Cas)
-        )
-    });
-    observations.find_map(|(row, op, kind)| {
-        let found = name(side(op.value, kind, 0));
+    let mut observations = accesses(history).filter(|it| it.is_read() || it.kind == Kind::Cas);
+    observations.find_map(|it| {
+        let found = name(side(it, 0));
         Some([
-            row,
+            it.row,
             *parts.get(&found).filter(|_| !written.contains(&found))?,
         ])
     })
 }
 
 /// A read of a key that nobody writes, if many such reads return values that were written. Reads may spell their keys differently.
-fn read_of_another_key(history: &History, kinds: &[Kind]) -> Option<usize> {
-    let ops = |type_, of_reads| {
-        let rows = history.rows().enumerate();
-        rows.filter(move |(row, op)| {
-            op.type_ == type_ && (kinds[history.function_of(*row)] == Kind::Read) == of_reads
-        })
-    };
-    let keys: HashSet<ValueId> = ops(Type::Invoke, false).map(|it| it.1.key).collect();
-    let written = std::cell::LazyCell::new(|| {
-        let writes = ops(Type::Invoke, false);
-        writes
-            .map(|(row, op)| written_value(history, kinds[history.function_of(row)], op.value))
-            .collect::<HashSet<_>>()
+fn read_of_another_key(history: &History) -> Option<usize> {
+    let keys: HashSet<ValueId> = accesses::writes(history).map(|it| it.key).collect();
+    let written = std::cell::LazyCell::new(|| written_values(history));
+    let mut strays = accesses::reads(history).filter(|it| {
+        !keys.contains(&it.key)
+            && !history.values().is_zero(it.value)
+            && written.contains(&it.value)
     });
-    let mut strays = ops(Type::Ok, true).filter(|(_, op)| {
-        !keys.contains(&op.key)
-            && !history.values().is_zero(op.value)
-            && written.contains(&op.value)
-    });
-    strays.nth(READS_MIN - 1).map(|it| it.0)
+    strays.nth(READS_MIN - 1).map(|it| it.row)
 }
 
 fn reason(history: &History, field: &str, (row, value): (usize, ValueId), what: &str) -> String {

@@ -9,6 +9,7 @@
 //! among the unknown fields and the [odd answers](mod@odd_answers). The user answers questions with
 //! [`statements`], starting from a [draft](mod@draft). Unknown [`conditions`] of writes prevent any verdict.
 
+pub(crate) mod accesses;
 mod cell;
 mod clients;
 mod conditions;
@@ -44,7 +45,7 @@ use layout::{Cells, Layout, Record};
 use names::Role;
 pub(super) use names::has_other_completions;
 pub(crate) use names::{Kind, is_one_of};
-pub(crate) use odd_answers::{odd_answers, odd_answers_besides, odd_conditions, written_value};
+pub(crate) use odd_answers::{odd_answers, odd_answers_besides, odd_conditions};
 pub use statements::Mapping;
 pub(super) use statements::Mode;
 use suspects::Completion;

@@ -9,11 +9,12 @@ use std::collections::BTreeSet;
 use hashbrown::{HashMap, HashSet};
 use serde_json::Value;
 
+use super::accesses::{writes, written_value, written_values};
 use super::cell::Cell;
 use super::names::{Kind, Word, is_one_of};
 use crate::history::entry::{Entry, entries};
 use crate::history::question::{Outcomes, Question};
-use crate::history::{History, Type, ValueId, name};
+use crate::history::{History, ValueId, name};
 
 const PLAIN_WRITES: &str = "write put set";
 
@@ -94,12 +95,9 @@ pub(crate) fn odd_answers_besides(
 
 /// The invocations of `cas` that expect what nobody wrote, and what would be an odd answer of a read.
 pub(crate) fn odd_conditions(history: &History) -> Vec<usize> {
-    let kinds: Vec<Kind> = history.functions().iter().map(|f| Kind::of(f)).collect();
-    let changes = || {
-        let rows = history.rows().enumerate();
-        rows.map(|(row, op)| (row, op, kinds[history.function_of(row)]))
-            .filter(|(_, op, kind)| op.type_ == Type::Invoke && *kind != Kind::Read)
-    };
+    if history.functions().iter().all(|f| Kind::of(f) != Kind::Cas) {
+        return Vec::new();
+    }
     // Most conditions have a positive number, which spares parsing them.
     let may_be_odd = |argument: ValueId| {
         let json = history.values().json_bytes(argument).unwrap_or_default();
@@ -107,11 +105,7 @@ pub(crate) fn odd_conditions(history: &History) -> Vec<usize> {
         json.starts_with(b"[-")
             || !(json.starts_with(b"[null") || expected.any(|it| matches!(it, b'1'..=b'9')))
     };
-    let written: LazyCell<HashSet<ValueId>, _> = LazyCell::new(|| {
-        changes()
-            .map(|(_, op, kind)| written_value(history, kind, op.value))
-            .collect()
-    });
+    let written = LazyCell::new(|| written_values(history));
     let looks = LazyCell::new(|| Looks::of(history, &written));
     let is_odd = |argument: ValueId| {
         history
@@ -126,10 +120,9 @@ pub(crate) fn odd_conditions(history: &History) -> Vec<usize> {
                     && !history.origin().plain_answers.contains(&name(expected))
             })
     };
-    let conditions = changes().filter(|(_, op, kind)| *kind == Kind::Cas && may_be_odd(op.value));
-    conditions
-        .filter(|it| is_odd(it.1.value))
-        .map(|it| it.0)
+    writes(history)
+        .filter(|it| it.kind == Kind::Cas && may_be_odd(it.value) && is_odd(it.value))
+        .map(|it| it.row)
         .collect()
 }
 
@@ -170,34 +163,27 @@ fn sentinels(
 fn may_have_any(history: &History) -> bool {
     let mut is_argument = vec![false; history.values().len()];
     let (mut numbers, mut largest) = (HashSet::new(), [0, 0]);
+    let kinds: Vec<Kind> = history.functions().iter().map(|f| Kind::of(f)).collect();
     let ops = history.tag_column().iter().zip(history.value_column());
     for (tag, &value) in ops.filter(|it| !it.1.is_null()) {
+        let is_of_read = kinds[usize::from(tag >> 2)] == Kind::Read;
         let is_invocation = tag.trailing_zeros() >= 2;
         let is_new = match value.small_integer() {
-            Some(..=0 | 400..600) => numbers.insert(value),
-            Some(number) => {
-                let largest = &mut largest[usize::from(is_invocation)];
+            // Only a write's answer may be a status of HTTP.
+            Some(number @ 1..) if is_of_read || !(400..600).contains(&number) => {
+                let largest = &mut largest[usize::from(is_invocation && !is_of_read)];
                 *largest = number.max(*largest);
                 false
             }
+            Some(_) => numbers.insert(value),
             None => !std::mem::replace(&mut is_argument[value.raw() as usize], true),
         };
-        let is_of_read = || Kind::of(&history.functions()[usize::from(tag >> 2)]) == Kind::Read;
-        if is_new && (!is_invocation || (value.small_integer().is_some() && is_of_read())) {
+        if is_new && (!is_invocation || (value.small_integer().is_some() && is_of_read)) {
             return true;
         }
     }
     let [of_answers, of_arguments] = largest.map(i64::checked_ilog10);
     of_answers > of_arguments
-}
-
-/// The value that an operation leaves in a register.
-pub(crate) fn written_value(history: &History, kind: Kind, argument: ValueId) -> ValueId {
-    let pair = (kind == Kind::Cas)
-        .then(|| history.values().pair(argument))
-        .flatten();
-    pair.and_then(|[_, new]| history.values().find(&new))
-        .unwrap_or(argument)
 }
 
 /// A text with `*` for each word that has a digit, as IDs, addresses and times do.

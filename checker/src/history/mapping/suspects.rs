@@ -8,9 +8,10 @@ use std::cell::LazyCell;
 
 use hashbrown::{HashMap, HashSet};
 
+use super::accesses::written_value;
 use super::cell::Cell;
 use super::names::{Kind, Role, Word};
-use super::odd_answers::{without_numbers, written_value};
+use super::odd_answers::without_numbers;
 use super::outcomes::Basis;
 use super::statements::scoped;
 use crate::history::question::{Outcomes, Question};

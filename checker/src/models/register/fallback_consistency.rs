@@ -16,10 +16,12 @@
 //! O(n log n). The levels may need a search: if it does not end in time, the report says so.
 
 use std::collections::BTreeMap;
+use std::fmt::Write as _;
 use std::time::Duration;
 
 use hashbrown::HashMap;
 use serde_json::{Value, json};
+use smallvec::SmallVec;
 
 use crate::budget::{Budget, BudgetTracker, Exhausted};
 use crate::history::operation::Moment;
@@ -220,27 +222,30 @@ fn table(steps: &[Step], initial: u32, tracker: &BudgetTracker) -> Option<Table>
         return None;
     }
     let mut table = Table::new(Data::Registers);
+    let mut texts: [String; 3] = Default::default();
     for (number, (step, happened)) in steps.iter().zip(happened(steps)).enumerate() {
         if number.is_multiple_of(CHECK_EVERY) {
             tracker.check().ok()?;
             tracker.check_memory(2 * table.memory()).ok()?;
         }
-        // Only equality matters. With this bit flipped, small integers have small ids.
-        let text = |id: u32| (id ^ 1 << 31).to_string();
-        let key = text(step.key.raw());
         // An operation that may not have happened may not have read anything.
         let read = step.operation.action.observed().filter(|_| happened);
-        let read = read.map(|value| (OpKind::Read, value));
         let written = step.operation.action.written();
-        let written = written.map(|value| (OpKind::Write, value));
-        let values = read.into_iter().chain(written);
-        let values: Vec<(OpKind, Option<String>)> = values
-            .map(|(kind, value)| (kind, (value != initial).then(|| text(value))))
-            .collect();
-        let ops = values.iter().map(|(kind, value)| ParsedOp {
-            kind: *kind,
-            key: Token::new(key.as_bytes()),
-            value: value.as_ref().map(|value| Token::new(value.as_bytes())),
+        for (text, id) in texts.iter_mut().zip([Some(step.key.raw()), read, written]) {
+            text.clear();
+            if let Some(id) = id {
+                // Only equality matters. With this bit flipped, small integers have small ids.
+                let _ = write!(text, "{}", id ^ 1 << 31);
+            }
+        }
+        let token = |at: usize| Token::new(texts[at].as_bytes());
+        let ops = [(OpKind::Read, read, 1), (OpKind::Write, written, 2)];
+        let ops = ops.into_iter().filter_map(|(kind, value, at)| {
+            Some(ParsedOp {
+                kind,
+                value: (value? != initial).then(|| token(at)),
+                key: token(0),
+            })
         });
         let header = Header {
             process: step.process,
@@ -253,7 +258,7 @@ fn table(steps: &[Step], initial: u32, tracker: &BudgetTracker) -> Option<Table>
             completed: Some(step.operation.ret).filter(|&row| row != NEVER),
         };
         table
-            .push_parsed(header, &ops.collect::<Vec<_>>())
+            .push_parsed(header, &ops.collect::<SmallVec<[_; 2]>>())
             .expect("registers take every value");
     }
     Some(table)
@@ -315,11 +320,13 @@ impl Staleness {
     }
 }
 
+/// The ends of the writes of one value, with their invocations. Most values are written once.
+type Writes = SmallVec<[(u32, u32); 2]>;
+
 /// The writes of one register. The initial value was written before everything else.
 struct Register {
     initial: u32,
-    /// By value: the ends of its writes, with their invocations.
-    by_value: HashMap<u32, Vec<(u32, u32)>>,
+    by_value: HashMap<u32, Writes>,
     /// The ends of the writes that ended, in order, each with the write's invocation.
     ends: Vec<(u32, u32)>,
     /// The invocations of the writes, in order, each with the first end from there on.
@@ -334,11 +341,11 @@ struct StaleRead {
 }
 
 impl Register {
-    /// Memory for each step: a vector of its own in `by_value`, and the two lists.
+    /// Memory for each step: an entry of its own in `by_value`, and the two lists.
     const STEP_BYTES: usize = 96;
 
     fn new(steps: &[Step], initial: u32) -> Self {
-        let mut by_value: HashMap<u32, Vec<(u32, u32)>> = HashMap::new();
+        let mut by_value: HashMap<u32, Writes> = HashMap::new();
         let mut begins = Vec::new();
         for step in steps {
             let Operation { invoke, ret, .. } = step.operation;
@@ -377,7 +384,7 @@ impl Register {
             };
             let Operation { invoke, ret, .. } = step.operation;
             // If the read matches several writes, take the one that was replaced last.
-            let writes = self.by_value.get(&value).map_or(&[][..], Vec::as_slice);
+            let writes = self.by_value.get(&value).map_or(&[][..], Writes::as_slice);
             let begun = writes.iter().filter(|(_, began)| *began < ret);
             let ends = begun.map(|&(end, _)| Some(end));
             let ends = ends.chain((value == self.initial).then_some(None));

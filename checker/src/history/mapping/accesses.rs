@@ -1,0 +1,64 @@
+//! The reads and the writes of a history, told apart by their usual names. Finding them needs neither a model nor pairs.
+
+use hashbrown::HashSet;
+
+use super::names::Kind;
+use crate::history::{History, Type, ValueId};
+
+/// The completion of a read that has succeeded, or the invocation of any other operation.
+#[derive(Clone, Copy)]
+pub(crate) struct Access {
+    pub(crate) row: usize,
+    pub(crate) kind: Kind,
+    pub(crate) key: ValueId,
+    /// The answer of a read, or else the argument.
+    pub(crate) value: ValueId,
+}
+
+impl Access {
+    pub(crate) fn is_read(&self) -> bool {
+        self.kind == Kind::Read
+    }
+}
+
+pub(crate) fn accesses(history: &History) -> impl Iterator<Item = Access> {
+    let kinds: Vec<Kind> = history.functions().iter().map(|f| Kind::of(f)).collect();
+    let tags = history.tag_column().iter().enumerate();
+    tags.filter_map(move |(row, tag)| {
+        let kind = kinds[usize::from(tag >> 2)];
+        let wanted = if kind == Kind::Read {
+            Type::Ok
+        } else {
+            Type::Invoke
+        };
+        (Type::ALL[usize::from(tag & 3)] == wanted).then(|| Access {
+            row,
+            kind,
+            key: history.key_column()[row],
+            value: history.value_column()[row],
+        })
+    })
+}
+
+pub(crate) fn reads(history: &History) -> impl Iterator<Item = Access> {
+    accesses(history).filter(Access::is_read)
+}
+
+pub(crate) fn writes(history: &History) -> impl Iterator<Item = Access> {
+    accesses(history).filter(|it| !it.is_read())
+}
+
+/// The value that an operation leaves in a register.
+pub(crate) fn written_value(history: &History, kind: Kind, argument: ValueId) -> ValueId {
+    let pair = (kind == Kind::Cas)
+        .then(|| history.values().pair(argument))
+        .flatten();
+    pair.and_then(|[_, new]| history.values().find(&new))
+        .unwrap_or(argument)
+}
+
+pub(crate) fn written_values(history: &History) -> HashSet<ValueId> {
+    writes(history)
+        .map(|it| written_value(history, it.kind, it.value))
+        .collect()
+}
