@@ -68,14 +68,14 @@ fn withdrawn(report: Report, reason: &str) -> Report {
     }
 }
 
-/// The reason to doubt a violation that is gone if an odd expected value, such as `(nil)`, stands for no value.
+/// The reason to doubt a verdict that changes if an odd expected value, such as `(nil)`, stands for no value.
 fn placeholder_in_condition(
     history: &History,
     options: &Options,
     report: &Report,
     check: &dyn Fn(&History, bool) -> Report,
 ) -> Option<String> {
-    if report.verdict != Verdict::Invalid || !history.origin().is_free_form {
+    if report.verdict == Verdict::Unknown || !history.origin().is_free_form {
         return None;
     }
     let pair = |row: usize| {
@@ -100,7 +100,7 @@ fn placeholder_in_condition(
             }
         }
     }
-    (questions::check(&other, options, check).verdict != Verdict::Invalid).then(|| {
+    (questions::check(&other, options, check).verdict != report.verdict).then(|| {
         format!(
             "the verdict depends on whether {} in the field {:?} ({}) stands for no value: under `outcomes` in a mapping, give \
              it the meaning `empty` if it does, or else `ok`",
