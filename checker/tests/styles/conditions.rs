@@ -57,6 +57,8 @@ fn a_field_that_only_some_writes_have_may_be_their_condition() {
             "{mapping}"
         );
     }
+    let with_flags = broken.replace(",\n", ",0\n").replace("NX", "1");
+    assert_eq!(verdict(&with_flags, &json!({})), Unknown);
     let refused = format!("op,value,start,end,status,mode\nwrite,1,1,2,412,\n{plain}");
     for (meaning, expected) in [("mismatch", Unknown), ("fail", Valid)] {
         assert_eq!(
@@ -240,6 +242,23 @@ fn a_cas_may_expect_a_placeholder() {
                 "{mapping}"
             );
         }
+    }
+}
+
+#[test]
+fn a_placeholder_may_be_expected_only_by_a_refused_cas() {
+    let [sound, broken] = [
+        "write,4,,1,2,\ncas,5,(nil),3,4,false\nread,4,,5,6,\n",
+        "cas,5,(nil),1,2,false\nwrite,4,,3,4,\nread,4,,5,6,\n",
+    ]
+    .map(|rows| format!("op,value,old,start,end,applied\n{rows}"));
+    for (meaning, expected) in [("OPEN", Unknown), ("empty", Invalid), ("ok", Valid)] {
+        let mapping = json!({"outcomes": {"old": {"(nil)": meaning}}});
+        assert_eq!(
+            [&sound, &broken].map(|it| verdict(it, &mapping)),
+            [Valid, expected],
+            "{mapping}"
+        );
     }
 }
 

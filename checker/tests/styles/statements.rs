@@ -357,3 +357,55 @@ fn a_code_for_a_failure_does_not_overrule_a_flag_for_doubt() {
         [Valid, Invalid]
     );
 }
+
+#[test]
+fn a_message_that_mentions_a_timeout_may_be_a_certain_failure() {
+    let log = |status: &str, error: &str, last: u8| {
+        format!(
+            "op,value,start,end,status,error\nwrite,1,1,2,ok,\nread,,3,4,{status},{error}\nwrite,2,5,6,{status},{error}\n\
+             read,{last},7,8,ok,\n"
+        )
+    };
+    for (status, error, meanings, if_seen) in [
+        ("error", "lock timeout", json!({}), Unknown),
+        ("failed", "lock timeout", json!({}), Unknown),
+        ("error", "lock timeout", json!({"lock *": "fail"}), Invalid),
+        ("error", "lock timeout", json!({"*": "fail"}), Unknown),
+        ("error", "lock timeout", json!({"*": "unknown"}), Valid),
+        ("unknown", "lock timeout", json!({}), Valid),
+        ("error", "context deadline exceeded", json!({}), Valid),
+    ] {
+        let mapping = json!({"outcomes": {"error": meanings}});
+        assert_eq!(
+            [1, 2, 3].map(|last| verdict(&log(status, error, last), &mapping)),
+            [Valid, if_seen, Invalid],
+            "{status}, {error}, {mapping}"
+        );
+    }
+}
+
+#[test]
+fn a_code_overrules_a_status_of_success_unless_its_writes_keep_being_read() {
+    let log = |read_back: usize, last: &str| {
+        let mut rows = Vec::new();
+        for (value, zap) in (1..).zip([vec![1; 4], vec![7; read_back]].concat()) {
+            rows.extend([format!("write,{value},{zap}"), format!("read,{value},1")]);
+        }
+        rows.extend(["write,20,1", "write,21,7", last].map(str::to_owned));
+        let rows = rows.iter().zip(0..);
+        let rows = rows.map(|(row, at)| format!("{row},200,{},{}\n", 2 * at, 2 * at + 1));
+        "op,value,zap,status,start,end\n".to_owned() + &rows.collect::<String>()
+    };
+    let refusal = json!({"outcomes": {"zap": {"1": "ok", "7": "fail"}}});
+    for (read_back, mapping, expected) in [
+        (0, json!({}), [Unknown, Unknown]),
+        (0, refusal, [Valid, Invalid]),
+        (4, json!({}), [Invalid, Valid]),
+    ] {
+        assert_eq!(
+            ["read,20,1", "read,21,1"].map(|last| verdict(&log(read_back, last), &mapping)),
+            expected,
+            "{read_back}, {mapping}"
+        );
+    }
+}

@@ -16,6 +16,8 @@ enum Carrier {
     Usual,
     Words,
     Codes,
+    /// The same in a field of any name, beside a status that is always 200.
+    CodesBesideSuccess,
     /// An error, which is empty for a success.
     Error,
     /// The same, beside a status of `ok` or `failed`.
@@ -82,7 +84,9 @@ impl Style {
     }
 
     pub(super) fn random(rng: &mut ChaCha8Rng) -> Style {
-        use Carrier::{Answer, Codes, Error, FlagAndError, StatusAndError, Words};
+        use Carrier::{
+            Answer, Codes, CodesBesideSuccess, Error, FlagAndError, StatusAndError, Words,
+        };
         let mut style = Style::usual(rng);
         let receipt = Carrier::Receipt(Receipt {
             is_version: rng.random(),
@@ -91,6 +95,7 @@ impl Style {
         style.carrier = *[
             Words,
             Codes,
+            CodesBesideSuccess,
             Error,
             StatusAndError,
             FlagAndError,
@@ -101,13 +106,18 @@ impl Style {
         .unwrap();
         style.has_buckets = rng.random_bool(0.2);
         style.has_output |= style.carrier == Answer;
-        style.has_request_ids =
-            !matches!(style.carrier, Words | Codes | Carrier::Receipt(_)) && rng.random_bool(0.3);
+        style.has_request_ids = !matches!(
+            style.carrier,
+            Words | Codes | CodesBesideSuccess | Carrier::Receipt(_)
+        ) && rng.random_bool(0.3);
         style.harmless.truncate(rng.random_range(0..3));
         for (code, outcome) in (0..).zip(["ok", "absent", "mismatch", "fail", "unknown"]) {
             let text = match style.carrier {
                 Carrier::Receipt(_) => continue,
-                Codes => (rng.random_range(1..20) * 5 + code).to_string(),
+                Codes | CodesBesideSuccess => (rng.random_range(1..20) * 5 + code).to_string(),
+                _ if matches!(outcome, "fail" | "unknown") && rng.random_bool(0.2) => {
+                    format!("{} timeout", word(rng))
+                }
                 _ if rng.random() => word(rng).to_uppercase(),
                 _ => format!("{}, {}", word(rng), word(rng)),
             };
@@ -115,7 +125,7 @@ impl Style {
         }
         // Without the rarely renamed ones, a file is refused or not understood at all.
         for (names, chance) in [
-            ("bucket receipt", 1.0),
+            ("bucket receipt code", 1.0),
             ("status error", 0.5),
             ("client key result success", 0.2),
             ("op value old start end duration read write call", 0.02),
@@ -165,6 +175,7 @@ impl Style {
             Carrier::Usual | Carrier::Words | Carrier::Codes | Carrier::Receipt(_) => {
                 ("status", "status")
             }
+            Carrier::CodesBesideSuccess => ("code", "outcome"),
             Carrier::Answer => ("result", "output"),
             _ => ("error", "error"),
         };
@@ -175,6 +186,7 @@ impl Style {
                 "status",
                 if is_ok { "ok" } else { "failed" },
             ),
+            Carrier::CodesBesideSuccess => self.set(record, "status", "status", 200),
             Carrier::FlagAndError if is_ok => self.set(record, "success", "ok", true),
             Carrier::Receipt(_) if outcome == "mismatch" => outcome = "ok",
             Carrier::Receipt(receipt)
@@ -184,7 +196,7 @@ impl Style {
             }
             _ => {}
         }
-        if is_ok && field != "status" {
+        if is_ok && matches!(field, "result" | "error") {
             return;
         }
         let mut pattern = self.name(outcome);
@@ -282,6 +294,13 @@ impl Style {
             receipt.is_only_for_cas &= operations
                 .iter()
                 .any(|it| it.f == "cas" && it.outcome == "ok");
+        }
+        let reads = operations
+            .iter()
+            .filter(|it| it.f == "read" && it.outcome == "ok");
+        if reads.count() < 3 {
+            // In so short a file, only its name tells a code from a host.
+            self.words.remove("code");
         }
         let count = *[1, 1, 1, CLIENTS].choose(rng).unwrap();
         let mut files = vec![Vec::new(); count];

@@ -174,6 +174,8 @@ pub(super) enum Word {
     Absent,
     /// A `cas` found another value.
     Mismatch,
+    /// A message that mentions a timeout or a connection. A timeout of a lock, or of connecting, is a certain failure.
+    Interrupted,
 }
 
 impl Word {
@@ -194,7 +196,7 @@ impl Word {
             (Word::Is(Type::Fail), "fail failed failure aborted rejected"),
             (
                 Word::Is(Type::Info),
-                "info unknown timeout timedout pending indeterminate",
+                "info unknown timeout timedout pending indeterminate deadlineexceeded contextdeadlineexceeded",
             ),
             (Word::Error, "error err"),
             (
@@ -210,7 +212,7 @@ impl Word {
                 .collect()
         });
         /// No word in the lists is as long.
-        const LENGTH_MAX: usize = 16;
+        const LENGTH_MAX: usize = 24;
         let own = Type::from_name(word.as_bytes()).map(Word::Is);
         own.or_else(|| {
             let letters: SmallVec<[u8; LENGTH_MAX]> = letters(word).take(LENGTH_MAX).collect();
@@ -218,7 +220,7 @@ impl Word {
         })
     }
 
-    /// What a status or an error says: a usual word, a status of HTTP, or a message that no answer came.
+    /// What a status or an error says: a usual word, a status of HTTP, or a message about an interruption.
     pub(super) fn of(cell: &Cell) -> Option<Word> {
         match cell {
             // 202 only promises to try.
@@ -228,8 +230,9 @@ impl Word {
             Cell::Integer(500) => Some(Word::Error),
             Cell::Text(text) => match text.parse() {
                 Ok(code) => Word::of(&Cell::Integer(code)),
-                Err(_) => Word::parse(text)
-                    .or_else(|| is_unanswered(text).then_some(Word::Is(Type::Info))),
+                Err(_) => {
+                    Word::parse(text).or_else(|| is_interrupted(text).then_some(Word::Interrupted))
+                }
             },
             _ => None,
         }
@@ -241,6 +244,7 @@ impl Word {
             Word::Is(Type::Ok) => Some(Outcomes::OK),
             Word::Is(Type::Fail) => Some(Outcomes::FAIL),
             Word::Is(Type::Info) | Word::Error => Some(Outcomes::UNKNOWN),
+            Word::Interrupted => Some(Outcomes::FAIL | Outcomes::UNKNOWN),
             Word::Absent => Some(Outcomes::ABSENT),
             Word::Mismatch => Some(Outcomes::MISMATCH),
         }
@@ -249,7 +253,7 @@ impl Word {
 
 /// True if a message is about a timeout or a lost connection. With a negation, as in "no such key (timeout 5s)",
 /// it may be about anything.
-fn is_unanswered(message: &str) -> bool {
+fn is_interrupted(message: &str) -> bool {
     let has = |phrase: &&str| {
         let mut parts = message.as_bytes().windows(phrase.len());
         parts.any(|it| it.eq_ignore_ascii_case(phrase.as_bytes()))

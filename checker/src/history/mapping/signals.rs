@@ -47,8 +47,15 @@ impl<'a> Signal<'a> {
         }
         let stated = layout.entry_in(operation, field, &cell);
         let (outcomes, source) = match (stated, usual) {
-            // `*` stands for the values that have no meaning yet.
-            (Some((text, _)), Some(usual)) if text == "*" && usual.0.is_single() => usual,
+            // `*` stands for the values that have no meaning yet. It must not make a timeout certain.
+            (Some((text, meaning)), Some(usual))
+                if text == "*"
+                    && (usual.0.is_single()
+                        || (is_interruption(&cell)
+                            && *meaning != Meaning::Outcome(Outcomes::UNKNOWN))) =>
+            {
+                usual
+            }
             (Some((_, Meaning::Outcome(outcome))), Some((_, Source::Generic))) => {
                 (*outcome, Source::Generic)
             }
@@ -138,7 +145,9 @@ impl<'a> Signal<'a> {
         let is_failure = self.outcomes == Outcomes::FAIL;
         if !detail.outcomes.is_single() {
             let is_unexplained = Outcomes::NOT_OK.is_within(detail.outcomes);
-            return if is_failure && is_unexplained && !self.is_stated() {
+            let adds_doubt =
+                self.outcomes != Outcomes::UNKNOWN && is_interruption(&Cell::of(detail.value));
+            return if adds_doubt || (is_failure && is_unexplained && !self.is_stated()) {
                 both
             } else {
                 self
@@ -150,6 +159,10 @@ impl<'a> Signal<'a> {
             both
         }
     }
+}
+
+fn is_interruption(cell: &Cell) -> bool {
+    Word::of(cell) == Some(Word::Interrupted)
 }
 
 /// The default for a value in a field of this role.

@@ -246,8 +246,35 @@ impl Column<'_> {
         Some(successes)
     }
 
+    /// The values that may overrule a status of success, as a code in the body of an HTTP reply does.
+    fn codes(&self, proofs: &Proofs, successes: &Successes) -> HashSet<ValueId> {
+        let is_odd_read = |it: &Completion| {
+            it.kind == Kind::Read && !successes.of_reads.contains(&self.at(it.row))
+        };
+        let is_status = self.is_named || self.completions.iter().any(is_odd_read);
+        // A field that only some writes have is asked about as their option.
+        if !successes.is_clear
+            || (!is_status && self.history.values().is_zero(successes.of_reads[0]))
+        {
+            return HashSet::new();
+        }
+        let mut codes: HashSet<ValueId> =
+            self.completions.iter().map(|it| self.at(it.row)).collect();
+        for (value, count) in self.counts(proofs.seen_writes.iter().copied()) {
+            if !is_status && count >= PROOFS_MIN {
+                codes.remove(&value);
+            }
+        }
+        codes
+    }
+
     /// The outcomes that an operation may have because of this field. None if it changes nothing.
-    fn outcomes(&self, completion: Completion, successes: &Successes) -> Option<Outcomes> {
+    fn outcomes(
+        &self,
+        completion: Completion,
+        successes: &Successes,
+        codes: &HashSet<ValueId>,
+    ) -> Option<Outcomes> {
         let value = self.at(completion.row);
         let usual = match completion.kind {
             Kind::Read => &successes.of_reads,
@@ -266,8 +293,10 @@ impl Column<'_> {
                 (!is_blank && successes.is_clear && !outcomes.is_single()).then_some(outcomes)
             }
             (_, Some(outcome)) => Some(outcome | Outcomes::OK),
-            (Basis::Affirmed, _) if !is_conditional => (is_false && completion.kind != Kind::Read)
-                .then_some(Outcomes::OK | Outcomes::UNKNOWN),
+            (Basis::Affirmed, _) if !is_conditional && (is_blank || !codes.contains(&value)) => {
+                (is_false && completion.kind != Kind::Read)
+                    .then_some(Outcomes::OK | Outcomes::UNKNOWN)
+            }
             _ if (successes.is_clear && !is_blank) || (is_conditional && is_false) => {
                 Some(Outcomes::ANY)
             }
@@ -396,10 +425,11 @@ fn questions(history: &History, completions: &[Completion]) -> Vec<(Question, Ve
         let successes = (!column.is_cleared_by(&sample)).then(|| column.successes(&proofs));
         let mut open = column.described_failures(&sample);
         if let Some(successes) = successes.flatten() {
+            let codes = column.codes(&proofs, &successes);
             open.extend(
                 completions
                     .iter()
-                    .filter_map(|it| Some((*it, column.outcomes(*it, &successes)?))),
+                    .filter_map(|it| Some((*it, column.outcomes(*it, &successes, &codes)?))),
             );
         }
         open.extend(column.possible_refusals(&sample));
