@@ -12,14 +12,16 @@ use crate::report::{Report, Verdict};
 
 /// Replaces words and numbers such as `yes` and 0 in answers, if the user has asked for that.
 pub(super) fn spell_out(model: &Model, history: &mut Cow<History>) {
-    if model.answers != Some(Answers::Applied) {
-        return;
-    }
+    let is_meant = match model.answers {
+        Some(Answers::Applied) => Operation::answers_a_boolean,
+        Some(Answers::Existed) => |it: &Operation| it.names.contains(&"delete"),
+        _ => return,
+    };
     let operations = model.operations_of(history);
     for row in 0..history.len() {
         let op = history.row(row);
         if op.type_ == Type::Ok
-            && operations[history.function_of(row)].is_some_and(Operation::answers_a_boolean)
+            && operations[history.function_of(row)].is_some_and(is_meant)
             && let Some(truth) = truth(&name(history.values().value(op.value)))
         {
             let answer = history.to_mut().values_mut().intern(&truth.into());

@@ -2,6 +2,7 @@
 
 use ordeal_checker::Verdict::{self, Invalid, Unknown, Valid};
 use ordeal_checker::history::{Format, Mapping, ReadOptions};
+use ordeal_checker::models::Answers;
 use serde_json::{Value, json};
 
 /// Also requires that a converted copy has the same verdict.
@@ -408,4 +409,14 @@ fn a_code_overrules_a_status_of_success_unless_its_writes_keep_being_read() {
             "{read_back}, {mapping}"
         );
     }
+}
+
+#[test]
+fn a_delete_may_count_the_keys_that_existed() {
+    let model = ordeal_checker::models::register::MODEL.with_answers(Answers::Existed);
+    let verdicts = [0, 1].map(|last| {
+        let log = format!("op,input,output,start,end\nwrite,5,,1,2\ndelete,,1,3,4\ndelete,,{last},5,6\nread,,,7,8\nwrite,6,,9,10\nread,,6,11,12\n");
+        ordeal_checker::check(&crate::read_text(&log), &ordeal_checker::Options::new(model)).verdict
+    });
+    assert_eq!(verdicts, [Valid, Invalid]);
 }
