@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use super::{questions, value_field};
+use super::{key_words, questions, value_field};
 use crate::history::mapping::odd_conditions;
 use crate::history::question::quoted;
 use crate::history::{Doubt, History, Process, Type, ValueId, name, order};
@@ -37,6 +37,7 @@ pub(super) fn check(
     let report = questions::check(history, options, &check);
     if let Some(reason) =
         value_field::doubt(history, &options.model, &report, &|it| check(it, false))
+            .or_else(|| key_words::other_spelling(history, options, &report))
             .or_else(|| value_field::unrelated_answers(history, options, &report))
             .or_else(|| placeholder_in_condition(history, options, &report, &check))
     {

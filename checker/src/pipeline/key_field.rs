@@ -7,6 +7,7 @@
 use hashbrown::{HashMap, HashSet};
 use serde_json::Value;
 
+use super::key_words::Words;
 use crate::history::clock::has_word;
 use crate::history::mapping::accesses::written_value;
 use crate::history::mapping::{Kind, is_explained};
@@ -23,10 +24,6 @@ pub(super) const POSSIBLE_KEYS: &str = "possible_keys";
 
 /// So many operations show how a field is used.
 const ENOUGH: usize = 8;
-
-/// A key is looked for among the first words of a text, which the first ops of a history show.
-const WORDS_MAX: usize = 8;
-const SAMPLE: usize = 100;
 
 /// Checks a history again with unknown fields as parts of its keys.
 pub(super) fn check_again(history: &History, options: &Options, mut report: Report) -> Report {
@@ -102,7 +99,7 @@ pub(super) fn check_again(history: &History, options: &Options, mut report: Repo
         report.details[POSSIBLE_KEYS] = [field].into();
         return report.without_verdict(format!(
             "the history has no keys, and the verdict depends on whether a word in the unknown field {field:?} is one: in a \
-             mapping, write `{field}.path: key` for a URL, or else `{field}: ignore`"
+             mapping, write `{field}.path: key` for a URL, `{field}.NAME: key` for a part of an object, or else `{field}: ignore`"
         ));
     }
     if let Some(field) = suspects.first().filter(|_| is_free_form && is_invalid) {
@@ -126,7 +123,7 @@ fn combinations<'a>(fields: &[&'a str], joins: bool) -> Vec<Vec<&'a str>> {
     all
 }
 
-/// An unknown field with texts, such as URLs or commands, of which one word removes a violation if it is the key.
+/// An unknown field, such as a URL or a request, of which one word removes a violation if it is the key.
 fn field_with_key_inside<'a>(history: &'a History, options: &Options) -> Option<&'a str> {
     let removes_violation = |words: Vec<ValueId>| {
         splits_a_key(history, &words)
@@ -135,39 +132,10 @@ fn field_with_key_inside<'a>(history: &'a History, options: &Options) -> Option<
             && (options.model.check)(&keyed(history, [words]), options)
                 .is_ok_and(|it| it.verdict != Verdict::Invalid)
     };
-    let mut fields = history.ignored_fields().filter(|it| !is_explained(it));
-    fields.find(|field| {
-        let column = history.ignored_column(field);
-        let lengths = column
-            .iter()
-            .take(SAMPLE)
-            .map(|it| words(history, *it).count());
-        let length = lengths.max().unwrap_or(0).min(WORDS_MAX);
-        length > 1
-            && (0..length).any(|position| removes_violation(by_word(history, &column, position)))
-    })
-}
-
-/// The words of a text. Any other value has none.
-fn words(history: &History, value: ValueId) -> impl Iterator<Item = &[u8]> {
-    let json = history
-        .values()
-        .json_bytes(value)
-        .filter(|it| it.starts_with(b"\""));
-    let words = json
-        .unwrap_or_default()
-        .split(|it| b"\" /?&=,()".contains(it));
-    words.filter(|it| !it.is_empty())
-}
-
-/// Replaces each text by the first that has the same word at a position.
-fn by_word(history: &History, column: &[ValueId], position: usize) -> Vec<ValueId> {
-    let mut firsts = HashMap::new();
-    let first = |&value: &ValueId| match words(history, value).nth(position) {
-        Some(word) => *firsts.entry(word).or_insert(value),
-        None => ValueId::NULL,
-    };
-    column.iter().map(first).collect()
+    let words = Words::of(history);
+    let mut candidates = words.possible_keys();
+    let found = candidates.find_map(|(field, column)| removes_violation(column).then_some(field));
+    found.or(history.origin().lost_field.as_deref())
 }
 
 fn reason(history: &History, fields: &[&str], verdict: &str) -> String {

@@ -11,7 +11,8 @@
 //! 6. An [`excerpt`] is checked again for the anomalies that it can prove.
 //! 7. [`blame`] names the [`culprit`] of a violation.
 //! 8. [`doubts`] repeats all this for each other way in which the file can be read, and for the answers
-//!    to its open [`questions`]. It also looks for an unknown [`value_field`].
+//!    to its open [`questions`]. It also looks for an unknown [`value_field`], and compares the [`key_words`] of reads
+//!    and writes.
 //! 9. If the recorded times are uncertain, [`narrowing`] repeats all this with shorter intervals.
 //!
 //! Before them, [`choice`] picks a model if none was named, and [`spelling`] gives operations its names.
@@ -27,6 +28,7 @@ pub(crate) mod evidence;
 mod excerpt;
 mod initial;
 mod key_field;
+mod key_words;
 mod misread;
 pub(crate) mod narrowing;
 pub(crate) mod questions;

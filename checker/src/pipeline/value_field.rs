@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::key_field::POSSIBLE_KEYS;
 use super::questions::{QUESTIONS, is_initial};
-use crate::history::mapping::accesses::{self, Access, accesses, written_value, written_values};
+use crate::history::mapping::accesses::{self, Access, accesses, written_value};
 use crate::history::mapping::{Kind, is_explained};
 use crate::history::operation::abridged;
 use crate::history::question::{ADVICE, quoted};
@@ -108,7 +108,7 @@ pub(super) fn doubt(
     })
 }
 
-/// The reason to doubt a violation if reads and writes seem to spell their values or their keys differently.
+/// The reason to doubt a violation if reads and writes seem to spell their values differently.
 pub(super) fn unrelated_answers(
     history: &History,
     options: &Options,
@@ -122,15 +122,6 @@ pub(super) fn unrelated_answers(
         || appends
     {
         return None;
-    }
-    if let Some(row) = read_of_another_key(history).filter(|it| !is_initial(history, options, *it))
-    {
-        let key = history.values().json(history.row(row).key);
-        return Some(format!(
-            "many reads return values of other keys than their own, such as {key} ({}), which nobody writes; in a mapping, \
-             `url.path: key` leaves out the parameters of a URL",
-            history.place(row)
-        ));
     }
     if let Some(rows) = part_of_an_argument(history) {
         let [part, whole] = rows.map(|row| {
@@ -206,18 +197,6 @@ fn part_of_an_argument(history: &History) -> Option<[usize; 2]> {
             *parts.get(&found).filter(|_| !written.contains(&found))?,
         ])
     })
-}
-
-/// A read of a key that nobody writes, if many such reads return values that were written. Reads may spell their keys differently.
-fn read_of_another_key(history: &History) -> Option<usize> {
-    let keys: HashSet<ValueId> = accesses::writes(history).map(|it| it.key).collect();
-    let written = std::cell::LazyCell::new(|| written_values(history));
-    let mut strays = accesses::reads(history).filter(|it| {
-        !keys.contains(&it.key)
-            && !history.values().is_zero(it.value)
-            && written.contains(&it.value)
-    });
-    strays.nth(READS_MIN - 1).map(|it| it.row)
 }
 
 fn reason(history: &History, field: &str, (row, value): (usize, ValueId), what: &str) -> String {

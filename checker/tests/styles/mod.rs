@@ -3,6 +3,7 @@
 //! The styles are the same each time, unless `ORDEAL_SEED` chooses others.
 
 mod conditions;
+mod keys;
 mod statements;
 mod store;
 mod style;

@@ -50,7 +50,10 @@ impl History {
     pub(in crate::history) fn marks(&self) -> Option<History> {
         let doubts = self.doubts.iter().map(|it| json!(it));
         let doubts = doubts
-            .chain(self.origin.free_form_as_json())
+            .chain(
+                self.origin
+                    .free_form_as_json(self.field_with_large_values()),
+            )
             .chain(self.questions_as_json())
             .map(|it| (DOUBT, it));
         let marks = self

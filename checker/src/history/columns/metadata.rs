@@ -55,6 +55,9 @@ pub(crate) enum TimeUnit {
     Guessed,
 }
 
+/// The longest text that is kept of an unrecognized field in Jepsen's format.
+const LENGTH_MAX: usize = 64;
+
 impl History {
     /// True if the recording does not tell which operations overlapped. Only the order of each
     /// process counts then.
@@ -96,6 +99,17 @@ impl History {
         value.is_some_and(|it| !matches!(self.values.json_bytes(it), Some(b"false" | b"[]")))
     }
 
+    /// The first unrecognized field with a value that is left out when a copy is read.
+    pub(super) fn field_with_large_values(&self) -> Option<&str> {
+        let is_large = |id: &ValueId| {
+            let json = self.values.json_bytes(*id).unwrap_or_default();
+            json.len() > LENGTH_MAX + 2 || matches!(json, [b'{' | b'[', ..])
+        };
+        let mut fields = self.ignored_fields.iter();
+        let (name, _) = fields.find(|(_, field)| field.values.iter().any(is_large))?;
+        Some(name)
+    }
+
     /// Records an unrecognized field of the next op. Only the first few names are kept, with extra
     /// room for those that may be times.
     pub(in crate::history) fn ignore_field(
@@ -105,7 +119,6 @@ impl History {
         may_be_time: fn(&str) -> bool,
     ) {
         const NAMES_MAX: usize = 16;
-        const LENGTH_MAX: usize = 64;
         let known = self.ignored_fields.iter().position(|(it, _)| it == name);
         let at = known.unwrap_or(self.ignored_fields.len());
         let is_full = at >= 2 * NAMES_MAX || (at >= NAMES_MAX && !may_be_time(name));

@@ -27,6 +27,8 @@ pub(crate) struct Origin {
     pub(crate) plain_answers: HashSet<String>,
     /// In a copy, which has no `fields`: [`Origin::names_answers`] of the recording.
     named_answers: bool,
+    /// In a copy: an unknown field of which it lacks values.
+    pub(crate) lost_field: Option<String>,
 }
 
 /// What a copy keeps of a free-form recording, so that it is checked in the same way although it has Jepsen's `type`.
@@ -35,6 +37,8 @@ pub(crate) struct Origin {
 struct FreeForm {
     names_answers: bool,
     plain_answers: BTreeSet<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    lost_field: Option<String>,
 }
 
 const FREE_FORM: &str = "free-form";
@@ -46,10 +50,11 @@ impl Origin {
         self.named_answers || has("output") || (has("value") && !has("outcome"))
     }
 
-    pub(super) fn free_form_as_json(&self) -> Option<Value> {
+    pub(super) fn free_form_as_json(&self, lost_field: Option<&str>) -> Option<Value> {
         let kept = || FreeForm {
             names_answers: self.names_answers(),
             plain_answers: self.plain_answers.iter().cloned().collect(),
+            lost_field: self.lost_field.as_deref().or(lost_field).map(str::to_owned),
         };
         self.is_free_form.then(|| json!({ FREE_FORM: kept() }))
     }
@@ -59,6 +64,7 @@ impl Origin {
         let kept = FreeForm::deserialize(json.get(FREE_FORM)?).ok()?;
         self.is_free_form = true;
         self.named_answers = kept.names_answers;
+        self.lost_field = kept.lost_field;
         self.plain_answers.extend(kept.plain_answers);
         Some(())
     }
