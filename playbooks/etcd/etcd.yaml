@@ -180,6 +180,7 @@ chores:
 # - After a kill in its first start, it exits at each start or never becomes ready, as in its issues 16596 and 12578.
 # - After a failed write to its log, each start ends with `crc mismatch`.
 # - A removed member panics at a request for its status: https://github.com/etcd-io/etcd/issues/21966
+# - If the sync of `member/` fails in its first start, it panics in `wal.(*WAL).Save`: `wal.Create` loses the error.
 # 3.5.16 also panics if the disk is full while it defragments: https://github.com/etcd-io/etcd/issues/18810
 promises:
   documented: https://etcd.io/docs/v3.5/learning/api_guarantees/
