@@ -260,16 +260,20 @@ impl<'a> Run<'a> {
         let waits = playbook.faults.iter().filter_map(|it| it.when.within);
         let limit = Time::overtime(playbook.time.during).max(SINGLE_TURN_WAIT_MIN)
             + waits.map(|it| it.0).max().unwrap_or_default();
+        let deadline = self.context.plan.deadline.as_ref();
+        let (mut first_voters, mut has_lost_voter) = (None, false);
         for at in (0..cues.len()).filter(|at| cues[*at] == Cue::Recovery) {
+            let is_left_out = |has_lost_voter| {
+                let why = deadline.and_then(|it| it.leaves_out(at, has_lost_voter));
+                why.map(|why| injection.turns.leave_out(at, why)).is_some()
+            };
             if !ending
                 .unless(injection.turns.finish_first(at, limit))
                 .await?
             {
                 return None;
             }
-            let deadline = self.context.plan.deadline.as_ref();
-            if deadline.is_some_and(|it| it.leaves_out(at)) {
-                injection.turns.leave_out(at);
+            if is_left_out(has_lost_voter) {
                 continue;
             }
             let mut members = Membership::ask(self.context, injection).await;
@@ -280,6 +284,15 @@ impl<'a> Run<'a> {
                 .await?;
             if !observed.problems.is_empty() {
                 return Some(observed);
+            }
+            if let Some(now) = members
+                .configuration
+                .filter(|_| injection.turns.recasts(at))
+            {
+                has_lost_voter |= now.voters.len() < *first_voters.get_or_insert(now.voters.len());
+                if has_lost_voter && is_left_out(true) {
+                    continue;
+                }
             }
             let (before, deadline) = (writes(), Instant::now() + limit);
             let has_written = |(workload, now): (usize, Outcomes)| {

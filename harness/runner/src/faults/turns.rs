@@ -226,15 +226,20 @@ impl Turns {
         self.shared.enter(at, Stage::Cued);
     }
 
+    /// True if a turn begins a scene.
+    pub(crate) fn recasts(&self, at: usize) -> bool {
+        self.shared.board.borrow().turns[at].entry.when.recast
+    }
+
     /// Skips a turn with `from: recovery`, and those that follow from it.
-    pub(crate) fn leave_out(&self, first: usize) {
+    pub(crate) fn leave_out(&self, first: usize, why: &str) {
         self.shared.board.send_modify(|board| {
             let later = board.turns[first + 1..].iter();
             for at in first..=first + later.take_while(|it| it.follows_previous()).count() {
                 board.turns[at].stage = Stage::Over;
                 let record = board.record(at, 0);
                 record.is_left_out = true;
-                record.description = "skipped: the time of the search was over".into();
+                record.description = format!("skipped: {why}");
             }
         });
     }

@@ -118,6 +118,7 @@ impl<'a> Hunt<'a> {
                     time: self.pool.end(),
                     optional,
                     recovery_max: self.part.max(PART_MIN),
+                    needs_all_voters: matches!(draw.part, Part::Scene(_)),
                 });
             }
             Ok(drawn)

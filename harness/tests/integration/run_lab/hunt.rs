@@ -209,3 +209,26 @@ fn a_scene_finds_the_bug_that_needs_its_cluster_or_its_promise() {
         lab.ordeal(&format!("{line} --passes 1")).exits(0);
     }
 }
+
+#[test]
+fn no_scene_follows_one_whose_removed_voter_did_not_return() {
+    let Some(lab) = Lab::up("no-return", 3) else {
+        return;
+    };
+    let system = "extends: raft-node\nmembers: {add: [\"false\"], add-learner: [\"false\"], within: 2s}\n\
+                  promises: {nodes: [3], workloads: [register]}";
+    lab.folder.write("node.yaml", system);
+    let line =
+        "hunt --system ./node.yaml --scenario scene:leave --passes 1 --for 10m --labs 1 --seed 1";
+    let hunt = lab.ordeal(line).attempt();
+    // A strike on one of the two remaining voters can leave a run undecided.
+    assert!(matches!(hunt.code, Some(0 | 2)), "{}", hunt.text());
+    let mut left_out = 0;
+    for run in ordeal_store::list(&lab.folder.join("store")).expect("runs") {
+        let results: Value = run.read_json("results.json").expect("results");
+        let turns = results["faults"].to_string();
+        assert!(turns.matches(" removed; before: ").count() <= 1, "{turns}");
+        left_out += turns.matches("left the cluster with fewer voters").count();
+    }
+    assert!(left_out > 0);
+}
