@@ -3,7 +3,7 @@
 use hashbrown::{HashMap, HashSet};
 
 use super::questions::is_initial;
-use crate::history::mapping::accesses::{self, Access, accesses, written_values};
+use crate::history::mapping::accesses::{self, ReadOrWrite, accesses, written_values};
 use crate::history::mapping::{Kind, is_explained};
 use crate::history::{History, Process, Type, ValueId};
 use crate::model::options::Options;
@@ -133,7 +133,7 @@ pub(super) fn other_spelling(
     {
         return None;
     }
-    let describe = |it: Access| {
+    let describe = |it: ReadOrWrite| {
         let (f, key) = (history.row(it.row).f, history.values().json(it.key));
         format!("{f} has the key {key} ({})", history.place(it.row))
     };
@@ -151,14 +151,14 @@ pub(super) fn other_spelling(
 }
 
 /// An operation whose function shares no key with the reads, and a read. The key of one has all the words of the other's.
-fn related_keys(history: &History) -> Option<[Access; 2]> {
+fn related_keys(history: &History) -> Option<[ReadOrWrite; 2]> {
     // By function: its operations, until one of them has a key that was read.
-    let mut unshared: Vec<Option<Vec<Access>>> = history
+    let mut unshared: Vec<Option<Vec<ReadOrWrite>>> = history
         .functions()
         .iter()
         .map(|f| (Kind::of(f) != Kind::Read && f != "txn").then(Vec::new))
         .collect();
-    let mut reads: HashMap<ValueId, Access> = HashMap::new();
+    let mut reads: HashMap<ValueId, ReadOrWrite> = HashMap::new();
     for it in accesses(history).filter(|it| history.process_column()[it.row] != Process::NEMESIS) {
         let own = &mut unshared[history.function_of(it.row)];
         if it.is_read() {
@@ -188,7 +188,7 @@ fn related_keys(history: &History) -> Option<[Access; 2]> {
 }
 
 /// A read of a key that nobody writes, if many such reads return values that were written.
-fn read_of_another_key(history: &History) -> Option<Access> {
+fn read_of_another_key(history: &History) -> Option<ReadOrWrite> {
     let keys: HashSet<ValueId> = accesses::writes(history).map(|it| it.key).collect();
     let written = std::cell::LazyCell::new(|| written_values(history));
     let mut strays = accesses::reads(history).filter(|it| {

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::key_field::POSSIBLE_KEYS;
 use super::questions::{QUESTIONS, is_initial};
-use crate::history::mapping::accesses::{self, Access, accesses, written_value};
+use crate::history::mapping::accesses::{self, ReadOrWrite, accesses, written_value};
 use crate::history::mapping::{Kind, is_explained};
 use crate::history::operation::abridged;
 use crate::history::question::{ADVICE, quoted};
@@ -172,7 +172,7 @@ fn part_of_an_argument(history: &History) -> Option<[usize; 2]> {
             .skip(usize::from(it.kind == Kind::Cas))
             .any(|it| b"[{".contains(it))
     })?;
-    let side = |Access { value, kind, .. }, at: usize| {
+    let side = |ReadOrWrite { value, kind, .. }, at: usize| {
         let pair = history.values().pair(value).filter(|_| kind == Kind::Cas);
         pair.map_or_else(|| history.values().value(value), |mut it| it[at].take())
     };

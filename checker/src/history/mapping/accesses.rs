@@ -7,7 +7,7 @@ use crate::history::{History, Type, ValueId};
 
 /// The completion of a read that has succeeded, or the invocation of any other operation.
 #[derive(Clone, Copy)]
-pub(crate) struct Access {
+pub(crate) struct ReadOrWrite {
     pub(crate) row: usize,
     pub(crate) kind: Kind,
     pub(crate) key: ValueId,
@@ -15,13 +15,13 @@ pub(crate) struct Access {
     pub(crate) value: ValueId,
 }
 
-impl Access {
+impl ReadOrWrite {
     pub(crate) fn is_read(&self) -> bool {
         self.kind == Kind::Read
     }
 }
 
-pub(crate) fn accesses(history: &History) -> impl Iterator<Item = Access> {
+pub(crate) fn accesses(history: &History) -> impl Iterator<Item = ReadOrWrite> {
     let kinds: Vec<Kind> = history.functions().iter().map(|f| Kind::of(f)).collect();
     let tags = history.tag_column().iter().enumerate();
     tags.filter_map(move |(row, tag)| {
@@ -31,7 +31,7 @@ pub(crate) fn accesses(history: &History) -> impl Iterator<Item = Access> {
         } else {
             Type::Invoke
         };
-        (Type::ALL[usize::from(tag & 3)] == wanted).then(|| Access {
+        (Type::ALL[usize::from(tag & 3)] == wanted).then(|| ReadOrWrite {
             row,
             kind,
             key: history.key_column()[row],
@@ -40,11 +40,11 @@ pub(crate) fn accesses(history: &History) -> impl Iterator<Item = Access> {
     })
 }
 
-pub(crate) fn reads(history: &History) -> impl Iterator<Item = Access> {
-    accesses(history).filter(Access::is_read)
+pub(crate) fn reads(history: &History) -> impl Iterator<Item = ReadOrWrite> {
+    accesses(history).filter(ReadOrWrite::is_read)
 }
 
-pub(crate) fn writes(history: &History) -> impl Iterator<Item = Access> {
+pub(crate) fn writes(history: &History) -> impl Iterator<Item = ReadOrWrite> {
     accesses(history).filter(|it| !it.is_read())
 }
 
