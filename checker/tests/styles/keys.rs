@@ -71,3 +71,17 @@ fn a_read_of_an_unrelated_key_is_still_a_violation() {
     let log = |last: &str| format!("op,key,value,start,end\nwrite,k1,1,1,2\nread,k10,{last},3,4\n");
     assert_eq!(verdict(&log("1"), &json!({})), Invalid);
 }
+
+#[test]
+fn a_missing_part_of_a_key_keeps_its_place() {
+    let log = |last: &str| {
+        format!(
+            "op,shop,item,value,start,end\nwrite,a,,1,1,2\nwrite,,a,2,3,4\nwrite,a,a,3,5,6\nread,,a,2,7,8\nread,a,,{last},9,10\n"
+        )
+    };
+    let mapping = json!({"fields": {"shop": "key", "item": "key"}});
+    assert_eq!(
+        ["1", "2", "3"].map(|it| verdict(&log(it), &mapping)),
+        [Valid, Invalid, Invalid]
+    );
+}

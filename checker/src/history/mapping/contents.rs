@@ -1,27 +1,15 @@
-//! The key, the argument and the answer in a record.
+//! The argument and the answer in a record.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::cell::Cell;
 use super::endings::Answer;
 use super::layout::{Cells, Layout, Record};
 use super::names::{Kind, Role, Word};
-use super::statements::{Field, Meaning, WITH};
+use super::statements::{Meaning, WITH};
 use crate::history::question::{ADVICE, Outcomes};
 use crate::history::steps::{as_invoked, is_transaction};
 use crate::history::{Type, Unexpected, ValueId, Values};
-
-/// The key as the list of the parts that a record has: each operation may have them in other fields. Flags, and the usual
-/// names that a draft repeats, may also name copies of one key.
-pub(super) fn composite_key(record: &Record, cells: &Cells, layout: &Layout) -> Option<Value> {
-    let is_part = |it: &Field| it.is_from_file && Role::usual(&it.name) != Some(Role::Key);
-    let is_composite = record.has_key_parts || layout.key_parts.iter().any(is_part);
-    let parts = layout.key_parts.iter().filter_map(|part| {
-        let (_, cell) = cells.iter().find(|it| layout.names[it.0] == part.name)?;
-        (!cell.is_null()).then(|| cell.value())
-    });
-    (is_composite && !record[Role::Key].is_null()).then(|| parts.collect())
-}
 
 pub(super) fn argument(
     record: &Record,

@@ -79,8 +79,6 @@ pub(super) struct Record<'a> {
     cells: [&'a Cell<'a>; ROLES.len()],
     /// The cells that tell the outcome.
     pub(super) signals: SmallVec<[&'a (usize, Cell<'a>); 4]>,
-    /// True if two fields for the key differ.
-    pub(super) has_key_parts: bool,
 }
 
 impl Record<'_> {
@@ -90,7 +88,6 @@ impl Record<'_> {
         Record {
             cells: [&NULL; ROLES.len()],
             signals: SmallVec::new(),
-            has_key_parts: false,
         }
     }
 }
@@ -398,9 +395,8 @@ impl Layout {
             }
             let earlier = std::mem::replace(&mut record.cells[role as usize], cell);
             if !earlier.is_null() && earlier != cell && role != Role::Ignore {
-                if role == Role::Key && !self.key_parts.is_empty() {
-                    record.has_key_parts = true;
-                } else if self.mapping.mode != Mode::Survey {
+                let is_part = role == Role::Key && !self.key_parts.is_empty();
+                if !is_part && self.mapping.mode != Mode::Survey {
                     return Err(self.ambiguous(role));
                 }
             }

@@ -17,6 +17,7 @@ mod contents;
 mod draft;
 mod endings;
 mod inner_fields;
+mod keys;
 mod layout;
 mod names;
 mod odd_answers;
@@ -282,13 +283,12 @@ impl Mapper {
             .map(|row| history.key_column()[row])
         {
             Some(known) if !known.is_null() => known,
-            _ if self.layout.key_parts.is_empty() => key.intern(history.values_mut()),
-            _ => {
-                let parts = contents::composite_key(record, cells, &self.layout);
-                history
-                    .values_mut()
-                    .intern(&parts.unwrap_or_else(|| key.value()))
+            _ if self.layout.key_parts.is_empty() || key.is_null() => {
+                key.intern(history.values_mut())
             }
+            _ => history
+                .values_mut()
+                .intern(&self.layout.key_fields_of(cells)),
         };
         let process = invocation
             .map(|row| history.process_column()[row])
@@ -458,6 +458,7 @@ impl Mapper {
                 "end=NAME or duration_ms=NAME",
             ));
         }
+        self.layout.settle_keys(history);
         self.settle_outcomes(history)?;
         self.endings = Endings::default();
         if self.layout.is_nested {
