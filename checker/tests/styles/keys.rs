@@ -85,3 +85,23 @@ fn a_missing_part_of_a_key_keeps_its_place() {
         [Valid, Invalid, Invalid]
     );
 }
+
+#[test]
+fn a_copy_does_not_forget_a_key_behind_many_unknown_fields() {
+    let names: Vec<String> = (0..20).map(|it| format!("c{it}")).collect();
+    let filler = ["x"; 20].join(",");
+    let operations = [
+        ("write", 1, "a"),
+        ("read", 1, "a"),
+        ("write", 2, "b"),
+        ("read", 2, "b"),
+        ("read", 1, "a"),
+    ];
+    let line = |((f, value, key), at): ((&str, u8, &str), u8)| {
+        format!("{f},{value},{},{},{filler},{key}\n", 2 * at, 2 * at + 1)
+    };
+    let lines: String = operations.into_iter().zip(0..).map(line).collect();
+    let log = format!("op,value,start,end,{},shelf\n{lines}", names.join(","));
+    assert_eq!(verdict(&log, &json!({})), Unknown);
+    assert_eq!(verdict(&log, &json!({"fields": {"shelf": "key"}})), Valid);
+}

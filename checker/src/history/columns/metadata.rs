@@ -55,6 +55,9 @@ pub(crate) enum TimeUnit {
     Guessed,
 }
 
+/// The most distinct names of fields in a file.
+pub(in crate::history) const FIELDS_MAX: usize = 1 << 10;
+
 /// The longest text that is kept of an unrecognized field in Jepsen's format.
 const LENGTH_MAX: usize = 64;
 
@@ -110,19 +113,11 @@ impl History {
         Some(name)
     }
 
-    /// Records an unrecognized field of the next op. Only the first few names are kept, with extra
-    /// room for those that may be times.
-    pub(in crate::history) fn ignore_field(
-        &mut self,
-        name: &str,
-        value: &Value,
-        may_be_time: fn(&str) -> bool,
-    ) {
-        const NAMES_MAX: usize = 16;
+    /// Records an unrecognized field of the next op. As many names are kept as a copy of any log can have.
+    pub(in crate::history) fn ignore_field(&mut self, name: &str, value: &Value) {
         let known = self.ignored_fields.iter().position(|(it, _)| it == name);
         let at = known.unwrap_or(self.ignored_fields.len());
-        let is_full = at >= 2 * NAMES_MAX || (at >= NAMES_MAX && !may_be_time(name));
-        if known.is_none() && is_full {
+        if at >= FIELDS_MAX {
             return;
         }
         if known.is_none() {

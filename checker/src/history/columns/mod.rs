@@ -13,6 +13,7 @@ use super::error::Unexpected;
 use super::op::{Op, Process, Type};
 use super::values::{ValueId, Values, name};
 pub(crate) use marks::Marks;
+pub(super) use metadata::FIELDS_MAX;
 use metadata::Timing;
 pub(crate) use metadata::{Doubt, TimeUnit};
 use origin::Origin;

@@ -7,11 +7,9 @@ use smallvec::SmallVec;
 use super::cell::Cell;
 use super::names::{ROLES, Role, Word, is_one_of};
 use super::statements::{Field, Mapping, Meaning, Mode, is_about};
+use crate::history::columns::FIELDS_MAX;
 use crate::history::question::ADVICE;
 use crate::history::{Type, Unexpected};
-
-/// The most distinct names of fields in a file.
-const FIELDS_MAX: usize = 1 << 10;
 
 /// An unknown object with more fields is one value.
 const PARTS_MAX: usize = 16;
