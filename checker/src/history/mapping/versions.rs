@@ -227,7 +227,8 @@ impl Mapper {
                 > least
         })?;
         Some(format!(
-            "the field {field:?}, which has what each cas expects (in a mapping, write `{field}: version` or `{field}: ignore`),"
+            "the field {field:?}, which has what each cas expects (in a mapping, write `{field}: input` if it has the written \
+             values, `{field}: version` if it has their versions, or else `{field}: ignore`),"
         ))
     }
 
@@ -262,7 +263,7 @@ impl Mapper {
                 && 4 * unwritten.len() > 3 * expected.len()
         };
         (only_replaces && are_mostly_unwritten(SAMPLE) && are_mostly_unwritten(usize::MAX))
-            .then(|| format!("the field {field:?}, whose values nobody wrote (if they are versions, give the field in which answers have them \
-                     the meaning `version`),"))
+            .then(|| format!("the field {field:?}, whose values nobody wrote (give the field with the written values the meaning `input`; \
+                     if they are versions, give the field in which answers have them the meaning `version`),"))
     }
 }
