@@ -291,3 +291,18 @@ fn a_release_needs_no_flag_although_an_acquisition_has_one() {
         [sound, &broken].map(|it| ordeal_checker::check(&crate::read_text(it), &options).verdict);
     assert_eq!(verdicts, [Valid, Invalid]);
 }
+
+#[test]
+fn a_cas_without_the_receipt_of_other_writes_may_have_been_refused() {
+    let sound = "op,old,value,start,end,receipt\nwrite,,1,1,2,r1\ncas,7,2,3,4,\nread,,1,5,6,\n";
+    let stale = sound.replace("cas,7,2,3,4,", "cas,1,2,3,4,r2");
+    let mut mapping = json!({"fields": {"receipt": "outcome"}});
+    assert_eq!(verdict(sound, &mapping), Unknown);
+    mapping["outcomes"] = json!({"receipt": {"*": "ok"}});
+    assert_eq!(verdict(sound, &mapping), Unknown);
+    mapping["outcomes"]["receipt of cas"] = json!({"null": "mismatch"});
+    assert_eq!(
+        [sound, &stale].map(|it| verdict(it, &mapping)),
+        [Valid, Invalid]
+    );
+}

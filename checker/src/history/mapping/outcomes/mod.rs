@@ -56,6 +56,8 @@ struct Usage<'a> {
     kinds: &'a [Kind],
     /// Pairs of a function and a field that says that one of its operations succeeded.
     affirmed: HashSet<(u16, usize)>,
+    /// The fields that may say that a write has succeeded, also by a value that has no meaning yet.
+    receipts: HashSet<usize>,
     /// Flags that are false where that has no meaning, and errors that are empty beside an answer.
     fillers: HashSet<usize>,
     /// The sentinels that reads return when nothing went wrong.
@@ -148,6 +150,7 @@ impl<'a> Usage<'a> {
             layout,
             kinds,
             affirmed: HashSet::new(),
+            receipts: HashSet::new(),
             fillers: HashSet::new(),
             sentinels: Vec::new(),
             has_answer: vec![false; kinds.len()],
@@ -169,6 +172,9 @@ impl<'a> Usage<'a> {
                 }
                 if signal.is_ok() {
                     usage.affirmed.insert((shape.f, signal.field));
+                }
+                if signal.outcomes.intersects(Outcomes::OK) && kinds[f] != Kind::Read {
+                    usage.receipts.insert(signal.field);
                 }
                 let is_meaningless = usage.has_read(*shape)
                     || (signal.role == Role::Found && kinds[f] == Kind::Other);

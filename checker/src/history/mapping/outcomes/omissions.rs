@@ -6,11 +6,17 @@ use super::super::statements::Meaning;
 use super::{Answer, Cell, Kind, Outcomes, Role, Shape, Signal, Source, Usage};
 
 impl Usage<'_> {
-    /// True if a `cas` lacks its flag, or the answer or the version that other writes have, and the file shows refusals in no other way.
-    fn may_be_silent_refusal(&self, shape: Shape, signals: &[Signal], role: Role) -> bool {
+    /// True if a `cas` lacks its flag, or the answer, the receipt or the version that other writes have, and the file shows refusals in no other way.
+    fn may_be_silent_refusal(
+        &self,
+        shape: Shape,
+        signals: &[Signal],
+        (field, role): (usize, Role),
+    ) -> bool {
         let mut functions = self.kinds.iter().zip(&self.has_output);
         let is_expected = match role {
             Role::Applied => true,
+            Role::Outcome => self.receipts.contains(&field),
             Role::Version => self.has_new_versions,
             _ => functions.any(|(kind, has_output)| *has_output && *kind != Kind::Read),
         };
@@ -58,8 +64,8 @@ impl Usage<'_> {
                 Role::Ok | Role::Applied if is_usual && kind.is_conditional() => Outcomes::ANY,
                 Role::Applied if is_usual && kind != Kind::Read => Outcomes::ANY,
                 Role::Version if shape.has_version || !kind.is_conditional() => return None,
-                Role::Applied | Role::Version | Role::Output
-                    if self.may_be_silent_refusal(shape, signals, role) =>
+                Role::Applied | Role::Version | Role::Output | Role::Outcome
+                    if self.may_be_silent_refusal(shape, signals, (field, role)) =>
                 {
                     Outcomes::ANY
                 }
