@@ -3,6 +3,7 @@
 //! The styles are the same each time, unless `ORDEAL_SEED` chooses others.
 
 mod conditions;
+mod drafts;
 mod keys;
 mod statements;
 mod store;
@@ -12,6 +13,7 @@ use ordeal_checker::history::{Format, Mapping, ReadOptions};
 use ordeal_checker::{Options, Report, Verdict, check};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use serde_json::Value;
 
 use crate::formats::copies::copy;
 use crate::random::rounds;
@@ -24,6 +26,10 @@ fn options() -> Options {
         explain: false,
         ..Options::default()
     }
+}
+
+fn parsed(mapping: &Value) -> Mapping {
+    serde_json::from_value(mapping.clone()).unwrap()
 }
 
 /// A file that is refused has no verdict.
@@ -40,7 +46,7 @@ fn for_all(
     styles: u64,
     draw: fn(&mut ChaCha8Rng) -> Style,
     lengths: std::ops::Range<u64>,
-    mut property: impl FnMut(&Files, &Mapping, Verdict) -> Result<(), String> + Send,
+    mut property: impl FnMut(&Files, &Value, Verdict) -> Result<(), String> + Send,
 ) {
     let first: u64 = std::env::var("ORDEAL_SEED").map_or(0, |it| it.parse().unwrap());
     let seeds = (0..styles).map(|round| first.wrapping_add(round));
@@ -54,8 +60,7 @@ fn for_all(
             rng,
         );
         let files = style.write(&operations, rng);
-        let mapping = serde_json::from_value(style.mapping.clone()).unwrap();
-        let why = property(&files, &mapping, verdict).err()?;
+        let why = property(&files, &style.mapping, verdict).err()?;
         let text: String = files
             .iter()
             .map(|it| String::from_utf8_lossy(&it.1))
@@ -97,7 +102,11 @@ fn no_style_gets_the_opposite_verdict_and_its_mapping_gives_the_right_one() {
             &[verdict, Verdict::Unknown],
             "without the mapping",
         )?;
-        require(&report(files, mapping), &[verdict], "with the mapping")
+        require(
+            &report(files, &parsed(mapping)),
+            &[verdict],
+            "with the mapping",
+        )
     });
     println!("{decided} of {} verdicts needed no mapping", 2 * styles);
     assert!(decided >= styles / 10);
@@ -129,7 +138,9 @@ fn a_copy_keeps_what_the_mapping_says() {
         Style::random,
         0..40,
         |files, mapping, verdict| {
-            let history = mapping.read_files(files, ReadOptions::default()).unwrap();
+            let history = parsed(mapping)
+                .read_files(files, ReadOptions::default())
+                .unwrap();
             require(
                 &check(&copy(&history, Format::Jsonl), &options()),
                 &[verdict],

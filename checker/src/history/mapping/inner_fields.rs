@@ -69,7 +69,7 @@ impl Layout {
 }
 
 /// Escapes such as `%20` stay as they are.
-fn parts_of_url(url: &str) -> impl Iterator<Item = (&str, Cell<'_>)> {
+pub(super) fn parts_of_url(url: &str) -> impl Iterator<Item = (&str, Cell<'_>)> {
     let (path, query) = url.split_once('?').unwrap_or((url, ""));
     let parameters = query
         .split_terminator('&')

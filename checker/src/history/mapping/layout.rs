@@ -12,7 +12,7 @@ use crate::history::question::ADVICE;
 use crate::history::{Type, Unexpected};
 
 /// An unknown object with more fields is one value.
-const PARTS_MAX: usize = 16;
+pub(super) const PARTS_MAX: usize = 16;
 
 impl Mapping {
     /// Replaces an object that is no operation by its only list of objects, and returns the name of that list.

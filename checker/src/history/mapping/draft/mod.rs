@@ -1,18 +1,28 @@
 //! Drafts a mapping file. As long as nobody edits it, it says no more than the mapping that it was drafted with.
+//!
+//! One edit should lead to a verdict. So a draft also has the questions that only come up once others are answered, as far as a
+//! [`sample`] shows them.
+
+mod columns;
+mod sample;
+mod text;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use hashbrown::{HashMap, HashSet};
+use hashbrown::HashSet;
 use serde_json::Value;
 
 use super::cell::Cell;
-use super::names::{ROLES, Role};
+use super::layout::word_of_type;
+use super::names::{Kind, ROLES, Role};
 use super::odd_answers::{odd_answers, without_numbers};
 use super::signals;
-use super::statements::{Mapping, OPEN, PUT_IF_ABSENT, is_about};
-use crate::history::question::quoted;
+use super::statements::{Mapping, OPEN, PUT_IF_ABSENT, WITH, is_about, scoped};
 use crate::history::{History, clock, name};
+use columns::{Column, Uses};
+use sample::Sample;
+use text::{FIELDS, OPERATIONS, OUTCOMES, examples, scalar, section};
 
 /// A field with more open values gets patterns.
 const VALUES_MAX: usize = 20;
@@ -23,55 +33,19 @@ const SHOWN_MAX: usize = 12;
 const UNIT: &str = "add its unit, as in duration_ms, unless the other time has none either";
 const ONLY_IF: &str = "  # only for the values that tell an outcome, or are placeholders";
 
-/// A longer value gets a pattern.
-const CHARS_MAX: usize = 120;
+/// Open values, by the name under which `outcomes` has them.
+type Asked<'a> = BTreeMap<String, BTreeMap<String, Uses<'a>>>;
 
-const FIELDS: &str = "\
-# Replace each OPEN that applies, then run `ordeal check` with `--mapping` and this file.
-# An OPEN that is left stays an open question. Add `--draft-mapping NEW` to list those that come up next.
-
-# The meaning of each field:
-#   process, f, key    the client, the name of the operation, its object (several fields can be the key)
-#   value              what a write writes or a read returns; or input and output; old and new for a cas
-#   version            names the value that was written or read, like an ETag; old then has such names
-#   start, end         when an operation began and ended; or one of them and duration_ms (ns, us, ms, s)
-#   type, time, id     instead, if the invocation and the completion are separate records
-#   outcome            tells how an operation ended; list its values under `outcomes`
-#   status, ok, error  the same, with usual meanings for HTTP statuses, booleans and errors
-#   node, ignore       the node that answered; nothing that matters
-# To name the parts of an object or a list, write `reply.item.value` or `args.0` in place of the field.
-# A URL has the part `url.path`, and with it one for each parameter, such as `url.cas`.
-fields:
-";
-
-const OPERATIONS: &str = "
-# The model's name for each operation, as in `fetch: read`. A register has read, write, cas and delete;
-# `ordeal help check` lists the other models.
-# `add: put if absent` is for a write that only succeeds if there is no value.
-# `set with etag: cas` holds for the records that have this field, and `set with mode=NX` for one of its values.
-operations:
-";
-
-const OUTCOMES: &str = "
-# The meaning of each value, by field, as in `code: {0: ok, \"no such *\": absent}`. * stands for any text.
-#   ok         it succeeded
-#   absent     it found no value; for a cas, also that it found another
-#   mismatch   its condition did not hold, as in a cas
-#   fail       it was certainly not carried out, so it shows nothing
-#   unknown    it may have taken effect, as after a timeout
-#   invoke     in the field for `type`: it begins; its answer is `ok`, which other fields can overrule
-#   empty      in any field: a placeholder for no value, such as \"-\"
-#   value      in any field: only the last * is the value, as in `\"Some(*)\": value`
-# `rows of update: {0: fail}` holds for the field `rows` in one operation.
-outcomes:
-";
-
-/// How often a value occurs, and one of its rows.
-#[derive(Clone, Copy)]
-struct Uses<'a> {
-    count: usize,
-    history: &'a History,
-    row: usize,
+struct Draft<'a> {
+    mapping: &'a Mapping,
+    survey: &'a History,
+    read: Option<&'a History>,
+    unclear: fn(Vec<String>) -> Vec<String>,
+    sample: &'a Sample<'a>,
+    /// The values that have no section yet.
+    asked: Asked<'a>,
+    /// The entries under `operations`.
+    operations: BTreeMap<String, String>,
 }
 
 /// `survey` has every field as an unknown one. `read` is the history, unless the file was refused. `unclear` selects the
@@ -82,68 +56,154 @@ pub(in crate::history) fn draft(
     read: Option<&History>,
     unclear: fn(Vec<String>) -> Vec<String>,
 ) -> String {
-    let mut asked = read.map(open_values).unwrap_or_default();
+    let mut draft = Draft {
+        mapping,
+        survey,
+        read,
+        unclear,
+        sample: &Sample::of(survey),
+        asked: read.map(open_values).unwrap_or_default(),
+        operations: stated_operations(mapping),
+    };
     let [mut fields, mut operations, mut outcomes] =
         [FIELDS, OPERATIONS, OUTCOMES].map(str::to_owned);
-    let mut names = stated_operations(mapping);
-    let has_operations = survey
-        .origin()
-        .fields
-        .iter()
-        .any(|it| it.1 == Some(Role::F.name()));
-    for (field, role) in &survey.origin().fields {
-        let values = values(survey, field);
-        if values.is_empty() && mapping.has_part_of(field) {
+    for field in &draft.sample.columns {
+        if draft.sample.operation_fields.contains(&field.name) {
+            draft.ask_about_operations(field);
+        }
+    }
+    let mut names = Vec::new();
+    for column in Column::all(survey, survey.len()) {
+        if column.values.is_empty() && mapping.has_part_of(&column.name) {
             continue;
         }
-        let is_clock = clock::of_field(field).is_some()
-            && read.is_some_and(|history| history.ignored_fields().all(|it| it != field));
-        let is_misnamed = role.is_some_and(|it| contradicts(it, &values));
-        let usual = role.filter(|it| read.is_some() || !(is_misnamed || is_contested(survey, it)));
-        let meaning = mapping.field(field).map(|it| &*it.meaning).or(usual);
-        let _ = match meaning {
-            Some("duration") if read.is_none() && mapping.unit(field).is_none() => {
-                writeln!(fields, "  {}: duration  # {UNIT}", scalar(field))
+        let meaning = draft.meaning(&column);
+        let _ = writeln!(fields, "  {}", draft.field(&column, meaning));
+        outcomes.push_str(&draft.outcomes(&column, column.role.filter(|_| meaning.is_some())));
+        names.push(column.name);
+    }
+    outcomes.push_str(&scoped_sections(mapping, &names, draft.asked));
+    for (old, new) in draft.operations {
+        let _ = writeln!(operations, "  {}: {new}", scalar(&old));
+    }
+    fields + &operations + &outcomes
+}
+
+impl<'a> Draft<'a> {
+    /// None if that is an open question.
+    fn meaning(&self, column: &Column) -> Option<&'a str> {
+        let is_doubtful =
+            |role: &str| contradicts(role, &column.values) || is_contested(self.survey, role);
+        let usual = column.role.map(Role::name);
+        let usual = usual.filter(|it| self.read.is_some() || !is_doubtful(it));
+        let stated = self.mapping.field(&column.name);
+        stated.map(|it| &*it.meaning).or(usual)
+    }
+
+    fn is_clock(&self, field: &str) -> bool {
+        clock::of_field(field).is_some()
+            && self
+                .read
+                .is_some_and(|history| history.ignored_fields().all(|it| it != field))
+    }
+
+    /// The line under `fields`.
+    fn field(&self, column: &Column, meaning: Option<&str>) -> String {
+        let field = scalar(&column.name);
+        match meaning {
+            Some("duration")
+                if self.read.is_none() && self.mapping.unit(&column.name).is_none() =>
+            {
+                format!("{field}: duration  # {UNIT}")
             }
-            Some(meaning) => writeln!(fields, "  {}: {meaning}", scalar(field)),
-            None if is_clock => writeln!(fields, "  # {}: time", scalar(field)),
-            None => writeln!(
-                fields,
-                "  {}: {OPEN}  # {}",
-                scalar(field),
-                examples(&values)
-            ),
+            Some(meaning) => format!("{field}: {meaning}"),
+            None if self.is_clock(&column.name) => format!("# {field}: time"),
+            None => format!("{field}: {OPEN}  # {}", examples(&column.values)),
+        }
+    }
+
+    /// Asks for the names of the operations in a field, and about the fields that mean something else in one of them.
+    fn ask_about_operations(&mut self, field: &Column) {
+        let entry = match &self.sample.operation_fields[..] {
+            [_] => OPEN.to_owned(),
+            _ => format!("{OPEN}  # only if {} is f", scalar(&field.name)),
         };
-        let role = ROLES
-            .iter()
-            .find(|it| Some(it.1) == meaning.and(*role))
-            .map(|it| it.0);
-        let may_name_operations =
-            role.is_none() && !has_operations && are_operations(&values, survey.len());
-        if role == Some(Role::F) || may_name_operations {
-            let all = values.iter().map(|it| name(it.0.clone()));
-            for f in unclear(all.collect()).into_iter().take(VALUES_MAX) {
-                let entry = if may_name_operations {
-                    format!("{OPEN}  # only if {} is f", scalar(field))
-                } else {
-                    OPEN.to_owned()
-                };
-                names.entry(f).or_insert(entry);
+        let unclear = (self.unclear)(field.values.iter().map(|it| name(it.0.clone())).collect());
+        for f in unclear.iter().take(VALUES_MAX) {
+            self.operations.entry(f.clone()).or_insert(entry.clone());
+        }
+        for operation in self.sample.operations(&field.name) {
+            let (f, kind) = (
+                &operation.name,
+                Kind::of(self.mapping.renamed(&operation.name)),
+            );
+            let may_be_cas =
+                kind == Kind::Cas || (unclear.contains(f) && self.mapping.renamed(f) == f);
+            for column in self.sample.columns.iter().filter(|_| kind != Kind::Read) {
+                let may_be_answer = matches!(column.role, None | Some(Role::Output));
+                let mut open = BTreeMap::new();
+                if may_be_answer {
+                    open = operation.codes(column);
+                }
+                let may_be_condition = matches!(column.role, None | Some(Role::Old));
+                let optional = may_be_condition.then(|| self.sample.optional(column, &operation));
+                if let Some(values) = optional.flatten() {
+                    if kind == Kind::Other {
+                        self.ask_about_variants(f, &column.name, &values);
+                    }
+                    if may_be_cas && may_be_answer {
+                        open.extend(operation.lacking(column).map(|it| ("null".to_owned(), it)));
+                    }
+                }
+                if !open.is_empty() {
+                    self.asked
+                        .entry(scoped(&column.name, f))
+                        .or_default()
+                        .extend(open);
+                }
             }
         }
-        let mut open = asked.remove(field.as_str()).unwrap_or_default();
+    }
+
+    /// A few words, such as `NX` and `XX`, each make another operation.
+    fn ask_about_variants(
+        &mut self,
+        operation: &str,
+        field: &str,
+        values: &BTreeMap<String, Uses>,
+    ) {
+        let variant = format!("{operation}{WITH}{field}");
+        if self.mapping.variants().any(|it| it == (operation, field)) {
+            return;
+        }
+        let is_word = |it: &String| it.chars().all(char::is_alphabetic) && it != "false";
+        let variants = if (2..=SHOWN_MAX).contains(&values.len()) && values.keys().all(is_word) {
+            values.keys().map(|it| format!("{variant}={it}")).collect()
+        } else {
+            vec![variant]
+        };
+        for variant in variants {
+            let entry = format!("{OPEN}  # only if these are another operation, such as a cas");
+            self.operations.entry(variant).or_insert(entry);
+        }
+    }
+
+    /// The part of `outcomes` for a field.
+    fn outcomes(&mut self, column: &Column<'a>, role: Option<Role>) -> String {
+        let (mapping, field) = (self.mapping, column.name.as_str());
+        let mut open = self.asked.remove(field).unwrap_or_default();
         let mut defaults = Vec::new();
         // Once an unknown field tells outcomes, all its values need a meaning.
         let role = role.or((!open.is_empty()).then_some(Role::Outcome));
         if let Some(role) = role.filter(|it| it.tells_outcome()) {
-            for (value, uses) in &values {
+            for (value, uses) in &column.values {
                 let text = name(value.clone());
                 if open.contains_key(&text) || mapping.entry(field, &text).is_some() {
                     continue;
                 }
                 let is_asked = match role {
-                    Role::Type => super::layout::word_of_type(&Cell::of(value)).is_none(),
-                    _ => read.is_none() || matches!(role, Role::Status | Role::Outcome),
+                    Role::Type => word_of_type(&Cell::of(value)).is_none(),
+                    _ => self.read.is_none() || matches!(role, Role::Status | Role::Outcome),
                 };
                 match signals::usual(role, &Cell::of(value)) {
                     Some((usual, _)) if usual.is_single() => {
@@ -154,45 +214,44 @@ pub(in crate::history) fn draft(
                 }
             }
         }
-        // Without the other answers, nothing shows which of these values matter. Listing them saves a second draft.
-        let may_matter = role.is_none()
-            || (read.is_none()
-                && matches!(
-                    role,
-                    Some(
-                        Role::Value
-                            | Role::Output
-                            | Role::Old
-                            | Role::New
-                            | Role::End
-                            | Role::Duration
-                    )
-                ));
-        if may_matter && !is_clock {
-            let possible = possible_outcomes(&values, role.is_none());
-            outcomes.push_str(&section(mapping, (field, ONLY_IF), possible, &[]));
-        } else {
-            outcomes.push_str(&section(mapping, (field, ""), open, &defaults));
+        // Without the other answers, nothing shows which of these values matter.
+        let may_matter = match role {
+            None => self.sample.may_tell_outcomes(field) && !self.is_clock(field),
+            Some(
+                Role::Value | Role::Output | Role::Old | Role::New | Role::End | Role::Duration,
+            ) => self.read.is_none(),
+            Some(_) => false,
+        };
+        let mut remark = "";
+        if may_matter {
+            (open, remark) = (possible_outcomes(&column.values, role.is_none()), ONLY_IF);
         }
+        // If the lack of a field has a meaning, any value needs one, too.
+        let is_lack_asked = |(name, values): (&String, &BTreeMap<String, Uses>)| {
+            is_about(name, field) && values.contains_key("null")
+        };
+        if role.is_none() && open.is_empty() && self.asked.iter().any(is_lack_asked) {
+            let count = column.count();
+            open.extend(
+                column
+                    .values
+                    .first()
+                    .map(|it| ("*".to_owned(), Uses { count, ..it.1 })),
+            );
+        }
+        let general = |text: &str| self.sample.without_labels(text);
+        section(mapping, (field, remark), open, &general, &defaults)
     }
-    outcomes.push_str(&scoped_sections(mapping, survey, asked));
-    for (old, new) in names {
-        let _ = writeln!(operations, "  {}: {new}", scalar(&old));
-    }
-    fields + &operations + &outcomes
 }
 
 /// The values that are open questions, by their fields.
-fn open_values(history: &History) -> HashMap<String, BTreeMap<String, Uses<'_>>> {
-    let (odd, mut asked) = (
-        odd_answers(history),
-        HashMap::<String, BTreeMap<_, _>>::new(),
-    );
+fn open_values(history: &History) -> Asked<'_> {
+    let (odd, mut asked) = (odd_answers(history), Asked::new());
     for (row, question) in history
         .open_rows()
         .chain(odd.iter().map(|it| (it.0, &it.1)))
     {
-        let values = asked.entry_ref(question.field.as_str()).or_default();
+        let values = asked.entry(question.field.clone()).or_default();
         values
             .entry(question.value.clone())
             .or_insert(Uses {
@@ -219,20 +278,14 @@ fn is_contested(survey: &History, role: &str) -> bool {
 }
 
 /// The parts of `outcomes` that are about a field in one operation.
-fn scoped_sections(
-    mapping: &Mapping,
-    survey: &History,
-    asked: HashMap<String, BTreeMap<String, Uses>>,
-) -> String {
-    let stated = mapping
-        .outcomes
-        .iter()
-        .map(|it| (it.0.clone(), BTreeMap::new()));
-    let mut all: BTreeMap<_, _> = stated.chain(asked).collect();
-    let fields = || survey.origin().fields.iter().map(|it| &it.0);
-    all.retain(|name, _| fields().all(|it| it != name) && fields().any(|it| is_about(name, it)));
-    all.into_iter()
-        .map(|(name, open)| section(mapping, (&name, ""), open, &[]))
+fn scoped_sections(mapping: &Mapping, fields: &[String], mut asked: Asked) -> String {
+    for (name, _) in &mapping.outcomes {
+        asked.entry(name.clone()).or_default();
+    }
+    asked.retain(|name, _| !fields.contains(name) && fields.iter().any(|it| is_about(name, it)));
+    asked
+        .into_iter()
+        .map(|(name, open)| section(mapping, (&name, ""), open, &str::to_owned, &[]))
         .collect()
 }
 
@@ -265,36 +318,16 @@ fn contradicts(role: &str, values: &[(Value, Uses)]) -> bool {
         || (role == Role::Ok.name() && values.len() > SHOWN_MAX)
 }
 
-/// True if every operation has one of a few words, which differ in more than their numbers. It may have two records.
-fn are_operations(values: &[(Value, Uses)], records: usize) -> bool {
-    let words = values
-        .iter()
-        .filter_map(|it| it.0.as_str().filter(|it| !it.contains(' ')));
-    (2..=SHOWN_MAX).contains(&values.len())
-        && 2 * values.iter().map(|it| it.1.count).sum::<usize>() >= records
-        && words.map(without_numbers).collect::<HashSet<_>>().len() == values.len()
-}
-
 /// The values of a field that could be codes or messages.
 fn possible_outcomes<'a>(
     values: &[(Value, Uses<'a>)],
     is_unknown: bool,
 ) -> BTreeMap<String, Uses<'a>> {
-    // Clients, keys and hosts differ only in their numbers, and errors are not in every record.
-    let stem = |value: &Value| {
-        Some(value.as_str()?.replace(char::is_numeric, "")).filter(|it| it.len() > 1)
-    };
-    if let [(first, uses), ..] = values
-        && values.iter().map(|it| it.1.count).sum::<usize>() == uses.history.len()
-        && stem(first).is_some_and(|own| values.iter().all(|it| stem(&it.0).as_ref() == Some(&own)))
-    {
-        return BTreeMap::new();
-    }
     let are_codes =
         is_unknown && values.len() <= SHOWN_MAX && values.iter().any(|it| it.1.count > 1);
     let texts = values
         .iter()
-        .filter(|it| !it.0.is_array())
+        .filter(|it| !(it.0.is_array() || it.0.is_object()))
         .map(|(value, uses)| (name(value.clone()), *uses));
     let possible: BTreeMap<String, Uses> = texts
         .filter(|(text, uses)| {
@@ -309,135 +342,4 @@ fn possible_outcomes<'a>(
     } else {
         BTreeMap::new()
     }
-}
-
-/// The values of a field in the order of the file.
-fn values<'a>(history: &'a History, field: &str) -> Vec<(Value, Uses<'a>)> {
-    let mut numbers = HashMap::new();
-    let mut values = Vec::new();
-    for (row, id) in history
-        .ignored_column(field)
-        .into_iter()
-        .enumerate()
-        .filter(|it| !it.1.is_null())
-    {
-        let number = *numbers.entry(id).or_insert_with(|| {
-            values.push((
-                history.values().value(id),
-                Uses {
-                    count: 0,
-                    history,
-                    row,
-                },
-            ));
-            values.len() - 1
-        });
-        values[number].1.count += 1;
-    }
-    values
-}
-
-/// All values if they are few. Otherwise texts of different forms, or the first few.
-fn examples(values: &[(Value, Uses)]) -> String {
-    const OF_A_FORM_MAX: usize = 2;
-    let mut forms: HashMap<String, usize> = HashMap::new();
-    let texts = values.iter().map(|it| name(it.0.clone())).filter(|text| {
-        let count = forms.entry(without_numbers(text)).or_default();
-        *count += 1;
-        values.len() <= SHOWN_MAX || *count <= OF_A_FORM_MAX
-    });
-    let shown: Vec<String> = texts
-        .take(SHOWN_MAX)
-        .map(|it| printable(&quoted(&it)))
-        .collect();
-    match values.len() - shown.len() {
-        _ if shown.is_empty() => "always empty".to_owned(),
-        0 => shown.join(", "),
-        more => format!("{} and {more} more", shown.join(", ")),
-    }
-}
-
-/// The part of `outcomes` for one field.
-fn section(
-    mapping: &Mapping,
-    (field, remark): (&str, &str),
-    open: BTreeMap<String, Uses>,
-    defaults: &[(String, &str)],
-) -> String {
-    let stated = mapping.outcomes_of(field);
-    let mut lines: Vec<String> = stated
-        .iter()
-        .map(|it| format!("{}: {}", scalar(&it.0), it.1.name()))
-        .collect();
-    let are_many = open.len() > VALUES_MAX;
-    // Codes recur, and IDs do not.
-    let mut unique: HashMap<String, usize> = HashMap::new();
-    for (value, _) in open.iter().filter(|it| it.1.count == 1) {
-        *unique.entry(without_numbers(value)).or_default() += 1;
-    }
-    let mut patterns: BTreeMap<String, Uses> = BTreeMap::new();
-    for (value, uses) in open {
-        let mut pattern = Some(without_numbers(&value))
-            .filter(|it| (are_many || unique.get(it) > Some(&3)) && it != "*")
-            .unwrap_or(value);
-        if let Some((end, _)) = pattern.char_indices().nth(CHARS_MAX) {
-            pattern.replace_range(end.., "*");
-        }
-        let all = patterns.entry(pattern).or_insert(Uses { count: 0, ..uses });
-        all.count += uses.count;
-    }
-    let is_new = |pattern: &str| stated.iter().all(|it| it.0 != pattern);
-    let mut patterns: Vec<(String, Uses)> =
-        patterns.into_iter().filter(|it| is_new(&it.0)).collect();
-    patterns.sort_by_key(|it| usize::MAX - it.1.count);
-    for (pattern, uses) in patterns.iter().take(VALUES_MAX) {
-        let place = printable(&uses.history.place(uses.row));
-        let missing = if pattern == "null" { "no value: " } else { "" };
-        lines.push(format!(
-            "{}: {OPEN}  # {missing}{} ×, as in {place}",
-            scalar(pattern),
-            uses.count
-        ));
-    }
-    if patterns.len() > VALUES_MAX && is_new("*") {
-        lines.push(format!(
-            "\"*\": {OPEN}  # {} other values",
-            patterns.len() - VALUES_MAX
-        ));
-    }
-    let defaults = defaults.iter().take(VALUES_MAX);
-    lines.extend(defaults.map(|(value, outcome)| format!("# {}: {outcome}", scalar(value))));
-    if lines.is_empty() {
-        return String::new();
-    }
-    format!(
-        "  {}:{remark}\n    {}\n",
-        scalar(field),
-        lines.join("\n    ")
-    )
-}
-
-/// A text as YAML, which includes the strings of JSON.
-fn scalar(text: &str) -> String {
-    let is_plain = text.starts_with(|it: char| it.is_ascii_alphanumeric())
-        && text
-            .bytes()
-            .all(|it| it.is_ascii_alphanumeric() || b"_.-".contains(&it))
-        && !text.eq_ignore_ascii_case("null");
-    if is_plain {
-        text.to_owned()
-    } else {
-        printable(&Value::from(text).to_string())
-    }
-}
-
-/// Escapes the characters that YAML does not allow.
-fn printable(text: &str) -> String {
-    let escape = |it: char| match it {
-        _ if it.is_control() || matches!(it, '\u{feff}' | '\u{fffe}' | '\u{ffff}') => {
-            format!("\\u{:04x}", u32::from(it))
-        }
-        _ => it.to_string(),
-    };
-    text.chars().map(escape).collect()
 }

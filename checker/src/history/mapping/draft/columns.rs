@@ -1,0 +1,148 @@
+//! The fields of a file, and their parts, each with its values.
+
+use hashbrown::HashMap;
+use serde_json::Value;
+
+use super::super::inner_fields::parts_of_url;
+use super::super::layout::PARTS_MAX;
+use super::super::names::{ROLES, Role};
+use crate::history::History;
+
+/// How often a value occurs, and one of its rows.
+#[derive(Clone, Copy)]
+pub(super) struct Uses<'a> {
+    pub(super) count: usize,
+    pub(super) history: &'a History,
+    pub(super) row: usize,
+}
+
+pub(super) struct Column<'a> {
+    pub(super) name: String,
+    /// As stated, or as its name suggests.
+    pub(super) role: Option<Role>,
+    /// In the order of the file.
+    pub(super) values: Vec<(Value, Uses<'a>)>,
+    /// By record: the position in `values`.
+    pub(super) cells: Vec<Option<u32>>,
+}
+
+impl<'a> Column<'a> {
+    /// The fields of the first `records` records, each followed by its parts.
+    pub(super) fn all(survey: &'a History, records: usize) -> impl Iterator<Item = Self> {
+        let fields = &survey.origin().fields;
+        let has_key = fields.iter().any(|it| it.1 == Some(Role::Key.name()));
+        fields.iter().flat_map(move |(field, role)| {
+            let cells = survey.ignored_column(field).into_iter().take(records);
+            let cells = cells.map(|it| (!it.is_null()).then_some(it));
+            let role = ROLES.iter().find(|it| Some(it.1) == *role).map(|it| it.0);
+            let column = Column {
+                role,
+                ..Column::new(survey, field.clone(), cells, |it| {
+                    survey.values().value(*it)
+                })
+            };
+            let may_have_parts = match role {
+                None | Some(Role::Key) => true,
+                Some(Role::Input) => !has_key,
+                Some(_) => false,
+            };
+            let parts = if may_have_parts {
+                column.parts(survey)
+            } else {
+                Vec::new()
+            };
+            std::iter::once(column).chain(parts)
+        })
+    }
+
+    fn new<T: Eq + std::hash::Hash>(
+        history: &'a History,
+        name: String,
+        cells: impl Iterator<Item = Option<T>>,
+        value: impl Fn(&T) -> Value,
+    ) -> Self {
+        let (mut positions, mut values) = (HashMap::new(), Vec::new());
+        let position = |(row, cell): (usize, Option<T>)| {
+            let at = *positions.entry(cell?).or_insert_with_key(|it| {
+                let count = 0;
+                values.push((
+                    value(it),
+                    Uses {
+                        count,
+                        history,
+                        row,
+                    },
+                ));
+                values.len() as u32 - 1
+            });
+            values[at as usize].1.count += 1;
+            Some(at)
+        };
+        let cells = cells.enumerate().map(position).collect();
+        Column {
+            name,
+            role: None,
+            values,
+            cells,
+        }
+    }
+
+    /// The parts at any depth. None if there are many, as in a value that is a long list.
+    fn parts(&self, survey: &'a History) -> Vec<Self> {
+        let has_urls = self.values.iter().any(|it| is_url(&it.0));
+        let split = self.values.iter().map(|it| split(&it.0, has_urls));
+        let split: Vec<Vec<(String, Value)>> = split.collect();
+        let mut names: Vec<&String> = Vec::new();
+        for (name, _) in split.iter().flatten() {
+            if !names.contains(&name) {
+                names.push(name);
+            }
+            if names.len() > PARTS_MAX {
+                return Vec::new();
+            }
+        }
+        let part = |name: &String| {
+            let cells = self.cells.iter().map(|cell| {
+                let part = split[(*cell)? as usize].iter().find(|it| it.0 == *name)?;
+                Some(&part.1)
+            });
+            Column::new(survey, format!("{}.{name}", self.name), cells, |it| {
+                (*it).clone()
+            })
+        };
+        names.into_iter().map(part).collect()
+    }
+
+    /// The number of records that have the field.
+    pub(super) fn count(&self) -> usize {
+        self.values.iter().map(|it| it.1.count).sum()
+    }
+}
+
+fn is_url(value: &Value) -> bool {
+    let query = value.as_str().and_then(|it| it.split_once('?'));
+    query.is_some_and(|(path, query)| !path.contains(' ') && query.contains('='))
+}
+
+/// The innermost parts of a value, with the names that a mapping gives them.
+fn split(value: &Value, is_url: bool) -> Vec<(String, Value)> {
+    let parts: Vec<(String, &Value)> = match value {
+        Value::Array(items) => (0..).map(|at: u32| at.to_string()).zip(items).collect(),
+        Value::Object(fields) => fields.iter().map(|it| (it.0.clone(), it.1)).collect(),
+        Value::String(url) if is_url => {
+            let parts = parts_of_url(url).map(|(name, it)| (name.to_owned(), it.value()));
+            return parts.collect();
+        }
+        _ => Vec::new(),
+    };
+    let mut all = Vec::new();
+    for (outer, part) in parts.into_iter().filter(|it| !it.1.is_null()) {
+        if part.is_array() || part.is_object() {
+            let inner = split(part, false).into_iter();
+            all.extend(inner.map(|(name, it)| (format!("{outer}.{name}"), it)));
+        } else {
+            all.push((outer, part.clone()));
+        }
+    }
+    all
+}

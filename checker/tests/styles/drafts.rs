@@ -1,0 +1,213 @@
+//! One edit of a draft leads to the verdict: its open questions are answered, and no line is added.
+
+use ordeal_checker::Verdict::{Invalid, Valid};
+use ordeal_checker::history::{Mapping, ReadOptions};
+use serde_json::{Value, json};
+
+use super::{Files, Style, for_all, report, require, rounds};
+
+fn draft(files: &Files) -> String {
+    ordeal_checker::draft_mapping(files, &Mapping::default(), ReadOptions::default()).unwrap()
+}
+
+/// True if a pattern with at most one `*` stands for a text.
+fn fits(pattern: &str, text: &str) -> bool {
+    match pattern.split_once('*') {
+        Some((start, end)) => text != "null" && text.starts_with(start) && text.ends_with(end),
+        None => pattern == text,
+    }
+}
+
+/// The draft, with each `OPEN` answered that `truth` has an answer for.
+fn edited(draft: &str, truth: &Value) -> Mapping {
+    let (mut mapping, mut path) = (json!({}), Vec::<String>::new());
+    for line in draft.lines() {
+        let entry = line.trim_start();
+        if entry.is_empty() || entry.starts_with('#') {
+            continue;
+        }
+        let mut quoted = serde_json::Deserializer::from_str(entry).into_iter::<String>();
+        let (name, rest) = match quoted.next() {
+            Some(Ok(name)) => (name, &entry[quoted.byte_offset() + 1..]),
+            _ => entry.split_once(':').map(|it| (it.0.into(), it.1)).unwrap(),
+        };
+        path.truncate((line.len() - entry.len()) / 2);
+        let answer = match rest.split("  #").next().unwrap().trim() {
+            "" => {
+                path.push(name);
+                continue;
+            }
+            "OPEN" => {
+                let known = path.iter().fold(truth, |it, name| &it[name]);
+                let mut known = known.as_object().into_iter().flatten();
+                let answer = known.find(|it| fits(it.0, &name));
+                answer.map_or(json!("OPEN"), |it| it.1.clone())
+            }
+            drafted => json!(drafted),
+        };
+        path.iter().fold(&mut mapping, |it, name| &mut it[name])[name] = answer;
+    }
+    serde_json::from_value(mapping).unwrap()
+}
+
+#[test]
+fn one_edit_leads_to_the_verdict_in_any_style() {
+    for_all(
+        rounds(1000) / 10,
+        Style::random,
+        100..120,
+        |files, truth, verdict| {
+            let draft = draft(files);
+            let how = format!("after one edit of\n{draft}");
+            require(&report(files, &edited(&draft, truth)), &[verdict], &how)
+        },
+    );
+}
+
+/// Twenty rounds in which four clients use two keys. In a broken log, the last read is stale.
+fn log(header: &str, is_broken: bool, record: fn(&str, Step) -> String) -> Vec<(String, Vec<u8>)> {
+    let mut lines = vec![header.to_owned()];
+    for round in 0..20 {
+        let (first, key) = (100 + 10 * round, ["left", "right"][round as usize % 2]);
+        let last = if is_broken && round == 19 {
+            first
+        } else {
+            first + 1
+        };
+        for (f, old, value, holds) in [
+            ("write", 0, first, true),
+            ("read", 0, first, true),
+            ("cas", first, first + 1, true),
+            ("cas", first, first + 2, false),
+            ("read", 0, last, true),
+        ] {
+            let time = 10 * lines.len() as u64;
+            let client = lines.len() % 4;
+            lines.push(record(
+                f,
+                Step {
+                    client,
+                    key,
+                    old,
+                    value,
+                    holds,
+                    time,
+                },
+            ));
+        }
+    }
+    vec![("log".into(), (lines.join("\n") + "\n").into())]
+}
+
+#[derive(Clone, Copy)]
+struct Step {
+    client: usize,
+    key: &'static str,
+    old: u64,
+    value: u64,
+    holds: bool,
+    time: u64,
+}
+
+/// Returns the draft for the sound log, without its explanations.
+fn one_edit(header: &str, record: fn(&str, Step) -> String, truth: &Value) -> String {
+    let draft = draft(&log(header, false, record));
+    for (is_broken, verdict) in [(false, Valid), (true, Invalid)] {
+        let report = report(&log(header, is_broken, record), &edited(&draft, truth));
+        assert_eq!(report.verdict, verdict, "{:?}\n{draft}", report.reason);
+    }
+    let entries = draft.lines().filter(|it| !it.starts_with('#'));
+    entries.collect::<Vec<_>>().join("\n")
+}
+
+#[test]
+fn a_field_that_only_some_writes_have_is_offered_as_a_condition() {
+    let record = |f: &str, it: Step| {
+        let api = if f == "read" {
+            "GetObject"
+        } else {
+            "PutObject"
+        };
+        let old = if f == "cas" {
+            it.old.to_string()
+        } else {
+            String::new()
+        };
+        let (code, end) = (if it.holds { 200 } else { 412 }, it.time + 5);
+        format!(
+            "{},{api},{},{},{old},{code},{},{end}",
+            it.client, it.key, it.value, it.time
+        )
+    };
+    let truth = json!({
+        "fields": {"who": "process", "api": "f", "object": "key", "body": "value", "if_match": "old", "code": "status"},
+        "operations": {"GetObject": "read", "PutObject": "write", "PutObject with if_match": "cas"},
+        "outcomes": {"code": {"200": "ok", "412": "mismatch"}},
+    });
+    let draft = one_edit(
+        "who,api,object,body,if_match,code,start,end",
+        record,
+        &truth,
+    );
+    // Keys and clients are offered neither as operations nor as outcomes.
+    assert!(
+        !draft.contains(" left:") && !draft.contains(" 3:"),
+        "{draft}"
+    );
+    assert_eq!(draft.matches(" GetObject:").count(), 1, "{draft}");
+}
+
+#[test]
+fn the_codes_of_one_operation_are_offered_beside_the_answers_of_others() {
+    let record = |f: &str, it: Step| {
+        let cells = match f {
+            "read" => format!("READ,{},,,{}", it.key, it.value),
+            "write" => format!("SET,{},{},,OK", it.key, it.value),
+            _ => format!(
+                "CAS,{},{},{},{}",
+                it.key,
+                it.old,
+                it.value,
+                u8::from(it.holds)
+            ),
+        };
+        format!("{cells},{},{}", it.time, it.time + 5)
+    };
+    let truth = json!({
+        "fields": {"sent": "start", "recv": "end"},
+        "outcomes": {"reply": {"OK": "ok"}, "reply of CAS": {"1": "ok", "0": "mismatch"}},
+    });
+    one_edit("cmd,key,arg1,arg2,reply,sent,recv", record, &truth);
+}
+
+#[test]
+fn the_parts_of_objects_and_of_urls_are_offered() {
+    let record = |f: &str, it: Step| {
+        let query = if f == "cas" {
+            format!("?cas={}", it.old)
+        } else {
+            String::new()
+        };
+        json!({
+            "method": if f == "read" { "read" } else { "write" },
+            "url": format!("/kv/{}{query}", it.key),
+            "http": {"body": {"items": [it.value]}},
+            "error": (!it.holds).then_some("mismatch"),
+            "start": it.time,
+            "end": it.time + 5,
+        })
+        .to_string()
+    };
+    let truth = json!({
+        "fields": {"url.path": "key", "url.cas": "old", "http.body.items.0": "value"},
+        "operations": {"write with url.cas": "cas"},
+    });
+    one_edit("", record, &truth);
+}
+
+#[test]
+fn a_key_in_a_message_becomes_a_pattern() {
+    let log = "op,key,value,start,end,error\nwrite,/a,1,1,2,\nread,/b,,3,4,no node '/b'\n";
+    let draft = draft(&[("log".into(), log.into())]);
+    assert!(draft.contains("\"no node '*'\": OPEN"), "{draft}");
+}
