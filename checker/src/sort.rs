@@ -5,6 +5,8 @@
 
 use std::cmp::Ordering;
 
+use crate::parallel;
+
 pub(crate) trait Sort<T> {
     /// Sorts by any key, which is computed once for each item.
     fn order_by<K: Ord>(&mut self, key: impl FnMut(&T) -> K);
@@ -69,6 +71,9 @@ pub(crate) fn counting_sort<T: Copy>(
 
 /// The positions of times in their order, and of equal ones as they are. Takes linear time.
 pub(crate) fn positions_by_time(times: &[u64]) -> Vec<u32> {
+    if times.is_sorted() {
+        return (0..times.len() as u32).collect();
+    }
     by_blocks(times).unwrap_or_else(|| by_radix(times))
 }
 
@@ -78,9 +83,12 @@ fn by_blocks(times: &[u64]) -> Option<Vec<u32>> {
     const BLOCK: usize = 1 << 14;
     let (mut order, mut moves) = (Vec::<u32>::with_capacity(times.len()), 0);
     let time = |at: u32| times[at as usize];
-    for block in times.chunks(BLOCK) {
+    let blocks: Vec<&[u64]> = times.chunks(BLOCK).collect();
+    for mut later in parallel::map(blocks.len(), &|number| by_radix(blocks[number])) {
         let first = order.len() as u32;
-        let later: Vec<u32> = by_radix(block).into_iter().map(|it| first + it).collect();
+        for at in &mut later {
+            *at += first;
+        }
         let earlier = order.split_off(order.partition_point(|&it| time(it) <= time(later[0])));
         moves += earlier.len();
         if moves > first as usize + BLOCK {

@@ -11,6 +11,7 @@ use std::hash::BuildHasher;
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 use serde_json::Value;
+use smallvec::SmallVec;
 
 /// The id of a value of a history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -75,6 +76,17 @@ impl Values {
     /// The id of an integer.
     pub fn integer(&mut self, integer: i64) -> ValueId {
         ValueId::of_small(integer).unwrap_or_else(|| self.canonical(integer.to_string().as_bytes()))
+    }
+
+    /// The id of a list of two integers.
+    pub(super) fn integers(&mut self, [first, second]: [i64; 2]) -> ValueId {
+        let (mut json, mut digits) = (SmallVec::<[u8; 64]>::new(), itoa::Buffer::new());
+        for (before, integer) in [(b'[', first), (b',', second)] {
+            json.push(before);
+            json.extend_from_slice(digits.format(integer).as_bytes());
+        }
+        json.push(b']');
+        self.canonical(&json)
     }
 
     /// The id of a string.

@@ -28,7 +28,10 @@ pub(super) fn argument(
             (false, false) => [given, new],
             (_, true) => return Ok(given.intern(values)),
         };
-        return Ok(values.intern(&json!(pair.map(Cell::value))));
+        return Ok(match pair {
+            [Cell::Integer(old), Cell::Integer(new)] => values.integers([*old, *new]),
+            _ => values.intern(&json!(pair.map(Cell::value))),
+        });
     }
     if !old.is_zero() || !(new.is_zero() || given.is_null()) {
         let role = if old.is_zero() { Role::New } else { Role::Old };

@@ -16,7 +16,6 @@
 //! O(n log n). The levels may need a search: if it does not end in time, the report says so.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::time::Duration;
 
 use hashbrown::HashMap;
@@ -235,7 +234,7 @@ fn table(steps: &[Step], initial: u32, tracker: &BudgetTracker) -> Option<Table>
             text.clear();
             if let Some(id) = id {
                 // Only equality matters. With this bit flipped, small integers have small ids.
-                let _ = write!(text, "{}", id ^ 1 << 31);
+                text.push_str(itoa::Buffer::new().format(id ^ 1 << 31));
             }
         }
         let token = |at: usize| Token::new(texts[at].as_bytes());
