@@ -143,10 +143,21 @@ impl Stamp {
                     .map(Stamp::Number)
                     .or_else(stated);
             }
+            Value::Object(parts) => return seconds_and_nanos(parts).map(Stamp::Nanoseconds),
             _ => None,
         }
         .map(Stamp::Number)
     }
+}
+
+/// The nanoseconds of a time or a duration as Serde and Protocol Buffers write it. The latter leave out a part that is 0.
+pub(super) fn seconds_and_nanos(parts: &serde_json::Map<String, Value>) -> Option<i128> {
+    let part = |(name, count): (&String, &Value)| match name.trim_end_matches("_since_epoch") {
+        "secs" | "seconds" => Some(i128::from(count.as_u64()?) * BILLION),
+        "nanos" => Some(i128::from(count.as_u64()?)),
+        _ => None,
+    };
+    parts.iter().map(part).reduce(|a, b| Some(a? + b?))?
 }
 
 /// The time with which a logger begins a line: a date, or a number.

@@ -211,3 +211,60 @@ fn a_key_in_a_message_becomes_a_pattern() {
     let draft = draft(&[("log".into(), log.into())]);
     assert!(draft.contains("\"no node '*'\": OPEN"), "{draft}");
 }
+
+#[test]
+fn enums_and_durations_as_serde_writes_them_need_one_edit() {
+    let record = |f: &str, it: Step| {
+        let (request, result) = match f {
+            "read" => (
+                json!({"Fetch": {"key": it.key}}),
+                json!({"Ok": {"Value": it.value}}),
+            ),
+            "write" => (
+                json!({"Store": {"key": it.key, "value": it.value}}),
+                json!({"Ok": "Written"}),
+            ),
+            _ => (
+                json!({"Replace": {"key": it.key, "expected": it.old, "value": it.value}}),
+                if it.holds {
+                    json!({"Ok": "Written"})
+                } else {
+                    json!({"Err": "Differs"})
+                },
+            ),
+        };
+        let time = |ms: u64| json!({"secs": ms / 1000, "nanos": ms % 1000 * 1_000_000});
+        json!({"sent": time(it.time), "took": time(5), "request": request, "result": result})
+            .to_string()
+    };
+    let truth = json!({
+        "fields": {
+            "sent": "start", "took": "duration", "request": "f", "request.key": "key", "request.value": "value",
+            "request.expected": "old", "result.Ok.Value": "output",
+        },
+        "operations": {"Fetch": "read", "Store": "write", "Replace": "cas"},
+        "outcomes": {"result.Ok": {"Written": "ok"}, "result.Err": {"Differs": "mismatch"}},
+    });
+    one_edit("", record, &truth);
+}
+
+#[test]
+fn a_field_can_have_another_meaning_in_a_cas() {
+    let record = |f: &str, it: Step| {
+        let token = match f {
+            "read" => (it.value + 1000).to_string(),
+            "cas" => (it.old + 1000).to_string(),
+            _ => String::new(),
+        };
+        let status = if it.holds { "ok" } else { "mismatch" };
+        format!(
+            "{f},{},{},{token},{status},{},{}",
+            it.key,
+            it.value,
+            it.time,
+            it.time + 5
+        )
+    };
+    let truth = json!({"fields": {"token": "version", "token of cas": "old"}});
+    one_edit("op,key,value,token,status,start,end", record, &truth);
+}

@@ -420,3 +420,28 @@ fn a_delete_may_count_the_keys_that_existed() {
     });
     assert_eq!(verdicts, [Valid, Invalid]);
 }
+
+#[test]
+fn a_field_has_its_meaning_also_if_its_first_value_was_split_into_parts() {
+    let log = |last: u64| {
+        let records = [
+            json!({"op": "read", "reply": [null]}),
+            json!({"op": "write", "value": 1, "reply": "stored"}),
+            json!({"op": "write", "value": 2, "reply": "full"}),
+            json!({"op": "read", "reply": [last]}),
+        ];
+        let timed = records.into_iter().zip(0..).map(|(mut record, at)| {
+            (record["start"], record["end"]) = (json!(10 * at), json!(10 * at + 5));
+            record.to_string() + "\n"
+        });
+        timed.collect::<String>()
+    };
+    let mapping = json!({
+        "fields": {"reply": "outcome", "reply.0": "output"},
+        "outcomes": {"reply": {"stored": "ok", "full": "fail"}},
+    });
+    assert_eq!(
+        [1, 2].map(|it| verdict(&log(it), &mapping)),
+        [Valid, Invalid]
+    );
+}

@@ -4,7 +4,7 @@
 
 use super::reader::{Format, ReadOptions, table_header, text_of};
 use crate::history::columns::locate;
-use crate::history::mapping::{Mode, draft};
+use crate::history::mapping::{Mode, draft, field_with_variants};
 use crate::history::{History, Mapping, ReadError};
 
 /// The format of a file, and the header if it is a table.
@@ -97,7 +97,13 @@ impl Mapping {
     ) -> Result<String, ReadError> {
         let mut surveying = self.clone();
         surveying.mode = Mode::Survey;
-        let survey = surveying.read_files(files, options)?;
+        let mut survey = surveying.read_files(files, options)?;
+        // The other fields get their names from this one, so it is taken for granted. The draft still asks.
+        if let Some(field) = field_with_variants(&survey)
+            && surveying.set_field("f", field).is_ok()
+        {
+            survey = surveying.read_files(files, options)?;
+        }
         let read = match self.read_files(files, options) {
             Err(ReadError::Syntax { .. } | ReadError::Binary(_)) => None,
             read => Some(read?),

@@ -41,7 +41,7 @@ pub(super) fn argument(
         );
         let found = format!(
             "{} in another operation; use --map '{f}{WITH}{field}=cas' or --field ignore={field}, or {ADVICE}; \
-             there, a placeholder is `empty`",
+             there, a placeholder is `empty`, and `{field} of {f}` can have another meaning",
             record[role].value()
         );
         return Err(Unexpected::new(

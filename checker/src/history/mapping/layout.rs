@@ -9,7 +9,7 @@ use super::names::{ROLES, Role, Word, is_one_of};
 use super::statements::{Field, Mapping, Meaning, Mode, is_about};
 use crate::history::columns::FIELDS_MAX;
 use crate::history::question::ADVICE;
-use crate::history::{Type, Unexpected};
+use crate::history::{Type, Unexpected, clock};
 
 /// An unknown object with more fields is one value.
 pub(super) const PARTS_MAX: usize = 16;
@@ -116,6 +116,10 @@ pub(super) struct Layout {
     pub(super) variants: usize,
     /// The fields of which the mapping names a part.
     pub(super) outer: Vec<usize>,
+    /// The fields that have had no cell yet, because the mapping has replaced it by others.
+    unbound: Vec<usize>,
+    /// The fields that have another meaning in one operation, each with that operation.
+    pub(super) scopes: Vec<(String, String)>,
     /// True if some field has no role.
     pub(super) has_unknown: bool,
     /// True if a record is a whole operation, and false if it is an invocation or a completion.
@@ -141,6 +145,12 @@ impl Layout {
                 })
                 .count(),
             variants: mapping.variants().count(),
+            scopes: mapping
+                .fields
+                .iter()
+                .filter_map(|it| it.name.split_once(" of "))
+                .map(|(field, operation)| (field.to_owned(), operation.to_owned()))
+                .collect(),
             mapping: mapping.clone(),
             ..Layout::default()
         }
@@ -290,11 +300,12 @@ impl Layout {
                 object.keys().any(is_main) && object.keys().all(is_part)
             }
             Some(_) => false,
+            None if clock::seconds_and_nanos(object).is_some() => false,
             None => object.len() <= PARTS_MAX && self.names.len() < FIELDS_MAX / 2,
         }
     }
 
-    fn role_of(&self, name: &str, first: &Cell) -> Option<Role> {
+    pub(super) fn role_of(&self, name: &str, first: &Cell) -> Option<Role> {
         let sections = self
             .mapping
             .outcomes
@@ -335,8 +346,12 @@ impl Layout {
     fn bind(&mut self, cells: &Cells) -> Result<(), Unexpected> {
         let known = self.roles.len();
         self.roles.resize(self.names.len(), None);
-        for (field, cell) in cells.iter().filter(|it| it.0 >= known) {
-            self.roles[*field] = self.role_of(&self.names[*field], cell);
+        self.unbound.extend(known..self.names.len());
+        for (field, cell) in cells {
+            if let Some(at) = self.unbound.iter().position(|it| it == field) {
+                self.unbound.swap_remove(at);
+                self.roles[*field] = self.role_of(&self.names[*field], cell);
+            }
         }
         let [has_start, has_end, has_duration, has_type] =
             [Role::Start, Role::End, Role::Duration, Role::Type]
@@ -380,7 +395,8 @@ impl Layout {
         record: &mut Record<'a>,
         cells: &'a Cells<'a>,
     ) -> Result<(), Unexpected> {
-        if self.roles.len() < self.names.len() {
+        let is_unbound = |field: &usize| cells.iter().any(|it| it.0 == *field);
+        if self.roles.len() < self.names.len() || self.unbound.iter().any(is_unbound) {
             self.bind(cells)?;
         }
         for entry @ (field, cell) in cells.iter().filter(|it| !it.1.is_null()) {

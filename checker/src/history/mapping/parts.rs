@@ -14,6 +14,7 @@ impl Mapper {
             && !needs_files
             && !self.layout.mapping.has(Role::Version)
             && self.layout.outer.is_empty()
+            && self.layout.scopes.is_empty()
             && self.layout.mapping.mode != Mode::Survey)
             .then(|| Mapper {
                 layout: self.layout.clone(),

@@ -6,7 +6,8 @@ use serde_json::Value;
 use super::super::inner_fields::parts_of_url;
 use super::super::layout::PARTS_MAX;
 use super::super::names::{ROLES, Role};
-use crate::history::History;
+use super::super::statements::Mapping;
+use crate::history::{History, clock};
 
 /// How often a value occurs, and one of its rows.
 #[derive(Clone, Copy)]
@@ -20,6 +21,7 @@ pub(super) struct Column<'a> {
     pub(super) name: String,
     /// As stated, or as its name suggests.
     pub(super) role: Option<Role>,
+    pub(super) has_parts: bool,
     /// In the order of the file.
     pub(super) values: Vec<(Value, Uses<'a>)>,
     /// By record: the position in `values`.
@@ -28,22 +30,36 @@ pub(super) struct Column<'a> {
 
 impl<'a> Column<'a> {
     /// The fields of the first `records` records, each followed by its parts.
-    pub(super) fn all(survey: &'a History, records: usize) -> impl Iterator<Item = Self> {
+    pub(super) fn all(
+        survey: &'a History,
+        mapping: &Mapping,
+        records: usize,
+    ) -> impl Iterator<Item = Self> {
         let fields = &survey.origin().fields;
         let has_key = fields.iter().any(|it| it.1 == Some(Role::Key.name()));
         fields.iter().flat_map(move |(field, role)| {
             let cells = survey.ignored_column(field).into_iter().take(records);
             let cells = cells.map(|it| (!it.is_null()).then_some(it));
             let role = ROLES.iter().find(|it| Some(it.1) == *role).map(|it| it.0);
-            let column = Column {
+            // A name such as `phase` may stand for the operation or for the type of an event.
+            let is_f = || mapping.role(field).or(Role::usual(field)) == Some(Role::F);
+            let role = role.filter(|it| *it != Role::F || is_f());
+            let mut column = Column {
                 role,
                 ..Column::new(survey, field.clone(), cells, |it| {
                     survey.values().value(*it)
                 })
             };
+            let has_objects = || {
+                column
+                    .values
+                    .iter()
+                    .any(|it| it.0.is_object() || it.0[0].is_object())
+            };
             let may_have_parts = match role {
                 None | Some(Role::Key) => true,
-                Some(Role::Input) => !has_key,
+                Some(Role::Input) => !has_key || has_objects(),
+                Some(Role::Output | Role::Ok) => has_objects(),
                 Some(_) => false,
             };
             let parts = if may_have_parts {
@@ -51,6 +67,7 @@ impl<'a> Column<'a> {
             } else {
                 Vec::new()
             };
+            column.has_parts = !parts.is_empty();
             std::iter::once(column).chain(parts)
         })
     }
@@ -82,6 +99,7 @@ impl<'a> Column<'a> {
         Column {
             name,
             role: None,
+            has_parts: false,
             values,
             cells,
         }
@@ -128,7 +146,9 @@ fn is_url(value: &Value) -> bool {
 fn split(value: &Value, is_url: bool) -> Vec<(String, Value)> {
     let parts: Vec<(String, &Value)> = match value {
         Value::Array(items) => (0..).map(|at: u32| at.to_string()).zip(items).collect(),
-        Value::Object(fields) => fields.iter().map(|it| (it.0.clone(), it.1)).collect(),
+        Value::Object(fields) if clock::seconds_and_nanos(fields).is_none() => {
+            fields.iter().map(|it| (it.0.clone(), it.1)).collect()
+        }
         Value::String(url) if is_url => {
             let parts = parts_of_url(url).map(|(name, it)| (name.to_owned(), it.value()));
             return parts.collect();
@@ -137,11 +157,15 @@ fn split(value: &Value, is_url: bool) -> Vec<(String, Value)> {
     };
     let mut all = Vec::new();
     for (outer, part) in parts.into_iter().filter(|it| !it.1.is_null()) {
-        if part.is_array() || part.is_object() {
-            let inner = split(part, false).into_iter();
-            all.extend(inner.map(|(name, it)| (format!("{outer}.{name}"), it)));
-        } else {
+        let inner = split(part, false);
+        if inner.is_empty() {
             all.push((outer, part.clone()));
+        } else {
+            all.extend(
+                inner
+                    .into_iter()
+                    .map(|(name, it)| (format!("{outer}.{name}"), it)),
+            );
         }
     }
     all

@@ -22,6 +22,7 @@ use super::statements::{Mapping, OPEN, PUT_IF_ABSENT, WITH, is_about, scoped};
 use crate::history::{History, clock, name};
 use columns::{Column, Uses};
 use sample::Sample;
+pub(in crate::history) use sample::field_with_variants;
 use text::{FIELDS, OPERATIONS, OUTCOMES, examples, scalar, section};
 
 /// A field with more open values gets patterns.
@@ -46,6 +47,8 @@ struct Draft<'a> {
     asked: Asked<'a>,
     /// The entries under `operations`.
     operations: BTreeMap<String, String>,
+    /// By field: the operations in which it may have another meaning.
+    shared: BTreeMap<String, Vec<String>>,
 }
 
 /// `survey` has every field as an unknown one. `read` is the history, unless the file was refused. `unclear` selects the
@@ -61,9 +64,10 @@ pub(in crate::history) fn draft(
         survey,
         read,
         unclear,
-        sample: &Sample::of(survey),
+        sample: &Sample::of(survey, mapping),
         asked: read.map(open_values).unwrap_or_default(),
         operations: stated_operations(mapping),
+        shared: BTreeMap::new(),
     };
     let [mut fields, mut operations, mut outcomes] =
         [FIELDS, OPERATIONS, OUTCOMES].map(str::to_owned);
@@ -73,13 +77,20 @@ pub(in crate::history) fn draft(
         }
     }
     let mut names = Vec::new();
-    for column in Column::all(survey, survey.len()) {
+    for column in Column::all(survey, mapping, survey.len()) {
         if column.values.is_empty() && mapping.has_part_of(&column.name) {
             continue;
         }
         let meaning = draft.meaning(&column);
         let _ = writeln!(fields, "  {}", draft.field(&column, meaning));
         outcomes.push_str(&draft.outcomes(&column, column.role.filter(|_| meaning.is_some())));
+        for operation in draft.shared.remove(&column.name).unwrap_or_default() {
+            let name = scalar(&scoped(&column.name, &operation));
+            let _ = writeln!(
+                fields,
+                "  {name}: {OPEN}  # only if it has another meaning there, such as old"
+            );
+        }
         names.push(column.name);
     }
     outcomes.push_str(&scoped_sections(mapping, &names, draft.asked));
@@ -118,6 +129,7 @@ impl<'a> Draft<'a> {
             }
             Some(meaning) => format!("{field}: {meaning}"),
             None if self.is_clock(&column.name) => format!("# {field}: time"),
+            None if column.has_parts => format!("{field}: {OPEN}  # as a whole; its parts follow"),
             None => format!("{field}: {OPEN}  # {}", examples(&column.values)),
         }
     }
@@ -137,9 +149,29 @@ impl<'a> Draft<'a> {
                 &operation.name,
                 Kind::of(self.mapping.renamed(&operation.name)),
             );
-            let may_be_cas =
-                kind == Kind::Cas || (unclear.contains(f) && self.mapping.renamed(f) == f);
-            for column in self.sample.columns.iter().filter(|_| kind != Kind::Read) {
+            let is_unclear = unclear.contains(f) && self.mapping.renamed(f) == f;
+            let may_be_cas = |answer: &Column| {
+                let mut own = self.sample.own_fields(&operation);
+                kind == Kind::Cas
+                    || (is_unclear
+                        && own.any(|it| operation.presence(it) != operation.presence(answer)))
+            };
+            if kind == Kind::Cas {
+                for column in self.sample.shared_conditions(&operation) {
+                    self.shared
+                        .entry(column.name.clone())
+                        .or_default()
+                        .push(f.clone());
+                }
+            }
+            // Of the fields that come together, one is enough to tell a variant.
+            let mut presences = HashSet::new();
+            for column in self
+                .sample
+                .columns
+                .iter()
+                .filter(|it| kind != Kind::Read && !it.has_parts)
+            {
                 let may_be_answer = matches!(column.role, None | Some(Role::Output));
                 let mut open = BTreeMap::new();
                 if may_be_answer {
@@ -147,11 +179,13 @@ impl<'a> Draft<'a> {
                 }
                 let may_be_condition = matches!(column.role, None | Some(Role::Old));
                 let optional = may_be_condition.then(|| self.sample.optional(column, &operation));
-                if let Some(values) = optional.flatten() {
+                if let Some(values) = optional.flatten()
+                    && presences.insert(operation.presence(column))
+                {
                     if kind == Kind::Other {
                         self.ask_about_variants(f, &column.name, &values);
                     }
-                    if may_be_cas && may_be_answer {
+                    if may_be_answer && may_be_cas(column) {
                         open.extend(operation.lacking(column).map(|it| ("null".to_owned(), it)));
                     }
                 }
@@ -177,11 +211,14 @@ impl<'a> Draft<'a> {
             return;
         }
         let is_word = |it: &String| it.chars().all(char::is_alphabetic) && it != "false";
-        let variants = if (2..=SHOWN_MAX).contains(&values.len()) && values.keys().all(is_word) {
-            values.keys().map(|it| format!("{variant}={it}")).collect()
-        } else {
-            vec![variant]
-        };
+        let variants: Vec<String> =
+            if (2..=SHOWN_MAX).contains(&values.len()) && values.keys().all(is_word) {
+                values.keys().map(|it| format!("{variant}={it}")).collect()
+            } else {
+                // A version of 0 may stand for no value.
+                let zero = values.contains_key("0").then(|| format!("{variant}=0"));
+                zero.into_iter().chain([variant]).collect()
+            };
         for variant in variants {
             let entry = format!("{OPEN}  # only if these are another operation, such as a cas");
             self.operations.entry(variant).or_insert(entry);

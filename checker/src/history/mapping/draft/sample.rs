@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::super::cell::Cell;
 use super::super::names::{Role, Word};
 use super::super::odd_answers::without_numbers;
+use super::super::statements::Mapping;
 use super::SHOWN_MAX;
 use super::columns::{Column, Uses};
 use crate::history::{History, name};
@@ -34,10 +35,12 @@ pub(super) struct Records<'a> {
 }
 
 impl<'a> Sample<'a> {
-    pub(super) fn of(survey: &'a History) -> Self {
-        let columns: Vec<Column> = Column::all(survey, RECORDS).collect();
+    pub(super) fn of(survey: &'a History, mapping: &Mapping) -> Self {
+        let columns: Vec<Column> = Column::all(survey, mapping, RECORDS).collect();
         let shapes = shapes(&columns, survey.len().min(RECORDS));
-        let labels = columns.iter().filter(|it| is_label(it, &shapes));
+        let labels = columns
+            .iter()
+            .filter(|it| is_label(it, &shapes) || has_twin(it, &columns));
         let mut labels: HashSet<String> = labels.map(|it| it.name.clone()).collect();
         let names = |is_wanted: &dyn Fn(&Column) -> bool| {
             let wanted = columns.iter().filter(|it| is_wanted(it));
@@ -84,6 +87,29 @@ impl<'a> Sample<'a> {
         message.split(' ').map(word).collect::<Vec<_>>().join(" ")
     }
 
+    /// The fields that could have the value which an operation expects, because no other operation has them.
+    pub(super) fn own_fields(&self, operation: &Records) -> impl Iterator<Item = &Column<'a>> {
+        self.columns.iter().filter(|it| {
+            let may_be_old =
+                it.values.len() > CODES_MAX || (it.role == Some(Role::Old) && it.count() > 0);
+            may_be_old && operation.count(it) == it.count()
+        })
+    }
+
+    /// The fields that a `cas` shares with some other operations, if it has none of its own.
+    pub(super) fn shared_conditions(&self, cas: &Records) -> Vec<&Column<'a>> {
+        if self.own_fields(cas).next().is_some() {
+            return Vec::new();
+        }
+        let is_shared = |it: &&Column| {
+            matches!(it.role, None | Some(Role::Version))
+                && it.values.len() > SHOWN_MAX
+                && cas.count(it) == cas.rows.len()
+                && it.count() < it.cells.len()
+        };
+        self.columns.iter().filter(is_shared).collect()
+    }
+
     /// The operations, if this field names them.
     pub(super) fn operations(&self, field: &str) -> Vec<Records<'_>> {
         let Some(field) = self.columns.iter().find(|it| it.name == field) else {
@@ -116,12 +142,15 @@ impl<'a> Sample<'a> {
         let count: usize = values.values().map(|it| it.count).sum();
         let is_like_an_error =
             || 3 * column.count() < column.cells.len() && is_in_all_operations(column);
-        if count == 0 || count == operation.rows.len() || is_like_an_error() {
+        let is_key = self.labels.contains(&column.name) && column.values.len() <= SHOWN_MAX;
+        if is_key || count == 0 || count == operation.rows.len() || is_like_an_error() {
             return None;
         }
         let outcomes = self.columns.iter().filter(|it| {
             it.name != column.name
-                && it.role.is_none_or(Role::tells_outcome)
+                && it.role.is_none_or(|role| {
+                    role.tells_outcome() || (role == Role::Output && it.values.len() <= SHOWN_MAX)
+                })
                 && self.may_tell_outcomes(&it.name)
                 && is_in_all_operations(it)
         });
@@ -141,6 +170,22 @@ impl<'a> Sample<'a> {
 }
 
 impl Records<'_> {
+    /// The number of records that have a field.
+    fn count(&self, column: &Column) -> usize {
+        self.rows
+            .iter()
+            .filter_map(|row| column.cells[*row])
+            .count()
+    }
+
+    /// By record: whether it has a field.
+    pub(super) fn presence(&self, column: &Column) -> Vec<bool> {
+        self.rows
+            .iter()
+            .map(|row| column.cells[*row].is_some())
+            .collect()
+    }
+
     /// The first record that lacks a field.
     pub(super) fn lacking<'c>(&self, column: &Column<'c>) -> Option<Uses<'c>> {
         let mut rows = self.rows.iter().filter(|row| column.cells[**row].is_none());
@@ -220,15 +265,65 @@ fn is_label(column: &Column, shapes: &[Vec<usize>]) -> bool {
     (are_numbered || is_even) && common.clone().all(has_all)
 }
 
+/// True if another field has the same few words, in other records. Requests then have their keys in different places.
+fn has_twin(column: &Column, all: &[Column]) -> bool {
+    let is_twin = |other: &Column| {
+        let is_shared = |own: &(Value, Uses)| other.values.iter().any(|it| it.0 == own.0);
+        let mut pairs = column.cells.iter().zip(&other.cells);
+        other.values.len() == column.values.len()
+            && column.values.iter().all(is_shared)
+            && pairs.all(|(own, it)| own.is_none() || it.is_none())
+    };
+    column.role.is_none()
+        && (2..=SHOWN_MAX).contains(&column.values.len())
+        && column
+            .values
+            .iter()
+            .all(|it| it.0.is_string() && !is_outcome(&it.0))
+        && all.iter().any(is_twin)
+}
+
+fn is_outcome(value: &Value) -> bool {
+    Word::of(&Cell::of(value)).and_then(Word::outcome).is_some()
+}
+
 /// True if every operation has one of a few words, which differ in more than their numbers. It may have two records.
 fn may_name_operations(column: &Column) -> bool {
     let words = column.values.iter().filter_map(|it| it.0.as_str());
     let words = words.filter(|it| !it.contains(' '));
-    let is_outcome =
-        |it: &(Value, Uses)| Word::of(&Cell::of(&it.0)).and_then(Word::outcome).is_some();
     column.role.is_none()
         && (2..=SHOWN_MAX).contains(&column.values.len())
         && 2 * column.count() >= column.cells.len()
         && words.map(without_numbers).collect::<HashSet<_>>().len() == column.values.len()
-        && !column.values.iter().any(is_outcome)
+        && !column.values.iter().any(|it| is_outcome(&it.0))
+}
+
+/// The field whose only part names the operation, as in `"request": {"Put": {…}}`, if no other field does.
+pub(in crate::history) fn field_with_variants(survey: &History) -> Option<&str> {
+    let fields = &survey.origin().fields;
+    if fields.iter().any(|it| it.1 == Some(Role::F.name())) {
+        return None;
+    }
+    let mut outers: Vec<&str> = fields
+        .iter()
+        .filter_map(|it| Some(it.0.split_once('.')?.0))
+        .collect();
+    outers.dedup();
+    outers.into_iter().find(|outer| {
+        let parts = fields
+            .iter()
+            .filter_map(|it| Some((&it.0, it.0.strip_prefix(outer)?.strip_prefix('.')?)));
+        let mut has_one = vec![false; survey.len().min(RECORDS)];
+        let is_variant = |(field, part): (&String, &str)| {
+            let mut cells = has_one
+                .iter_mut()
+                .zip(survey.ignored_column(field))
+                .filter(|it| !it.1.is_null());
+            Word::parse(part).is_none()
+                && cells.all(|(has_one, it)| {
+                    survey.values().value(it).is_object() && !std::mem::replace(has_one, true)
+                })
+        };
+        parts.clone().count() > 1 && parts.into_iter().all(is_variant)
+    })
 }

@@ -28,6 +28,7 @@ pub(super) const FIELDS: &str = "\
 #   outcome            tells how an operation ended; list its values under `outcomes`
 #   status, ok, error  the same, with usual meanings for HTTP statuses, booleans and errors
 #   node, ignore       the node that answered; nothing that matters
+# `token of cas: old` gives the field `token` another meaning in one operation.
 # Of an object, a list or a URL, name either the whole or its parts, such as `args.0`. A URL's parts need `url.path`.
 fields:
 ";
