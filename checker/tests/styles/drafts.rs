@@ -268,3 +268,33 @@ fn a_field_can_have_another_meaning_in_a_cas() {
     let truth = json!({"fields": {"token": "version", "token of cas": "old"}});
     one_edit("op,key,value,token,status,start,end", record, &truth);
 }
+
+#[test]
+fn an_operation_may_be_within_an_object_or_have_several_words() {
+    let record = |f: &str, it: Step| {
+        let request = json!({"verb": format!("do {f}"), "name": it.key, "old": (f == "cas").then_some(it.old), "data": it.value});
+        let status = if it.holds { "ok" } else { "mismatch" };
+        json!({"cmd": request, "status": status, "start": it.time, "end": it.time + 5}).to_string()
+    };
+    let truth = json!({
+        "fields": {"cmd.verb": "f", "cmd.name": "key", "cmd.old": "old", "cmd.data": "value"},
+        "operations": {"do read": "read", "do write": "write", "do cas": "cas"},
+    });
+    one_edit("", record, &truth);
+}
+
+#[test]
+fn a_field_with_two_values_may_be_the_type_of_events() {
+    let record = |f: &str, it: Step| {
+        let old = if f == "cas" {
+            it.old.to_string()
+        } else {
+            String::new()
+        };
+        let status = if it.holds { "ok" } else { "mismatch" };
+        let cells = format!("{},{f},{},{old},{},{status}", it.client, it.key, it.value);
+        format!(">,{cells}\n<,{cells}")
+    };
+    let truth = json!({"fields": {"dir": "type"}, "outcomes": {"dir": {">": "invoke", "<": "ok"}}});
+    one_edit("dir,client,op,key,old,value,status", record, &truth);
+}

@@ -50,18 +50,15 @@ impl<'a> Column<'a> {
                     survey.values().value(*it)
                 })
             };
-            let has_objects = || {
-                column
-                    .values
-                    .iter()
-                    .any(|it| it.0.is_object() || it.0[0].is_object())
-            };
+            let is_nested = |it: &(Value, Uses)| it.0.is_object() || it.0[0].is_object();
+            let has_objects = column.values.iter().any(is_nested);
             let may_have_parts = match role {
                 None | Some(Role::Key) => true,
-                Some(Role::Input) => !has_key || has_objects(),
-                Some(Role::Output | Role::Ok) => has_objects(),
+                Some(Role::Input) => !has_key || has_objects,
+                Some(Role::F | Role::Output | Role::Ok | Role::Status) => has_objects,
                 Some(_) => false,
             };
+            column.role.take_if(|it| *it == Role::F && has_objects);
             let parts = if may_have_parts {
                 column.parts(survey)
             } else {

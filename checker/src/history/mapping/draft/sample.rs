@@ -38,16 +38,24 @@ impl<'a> Sample<'a> {
     pub(super) fn of(survey: &'a History, mapping: &Mapping) -> Self {
         let columns: Vec<Column> = Column::all(survey, mapping, RECORDS).collect();
         let shapes = shapes(&columns, survey.len().min(RECORDS));
+        // Unless the records are whole operations, a field with two values may tell invocations from completions.
+        let may_need_type = columns
+            .iter()
+            .all(|it| !matches!(it.role, Some(Role::Type | Role::End | Role::Duration)));
         let labels = columns
             .iter()
-            .filter(|it| is_label(it, &shapes) || has_twin(it, &columns));
+            .filter(|it| !(may_need_type && it.values.len() == 2));
+        let labels = labels.filter(|it| is_label(it, &shapes) || has_twin(it, &columns));
         let mut labels: HashSet<String> = labels.map(|it| it.name.clone()).collect();
         let names = |is_wanted: &dyn Fn(&Column) -> bool| {
             let wanted = columns.iter().filter(|it| is_wanted(it));
             Some(wanted.map(|it| it.name.clone()).collect::<Vec<_>>()).filter(|it| !it.is_empty())
         };
+        let is_likely = |it: &Column| may_name_operations(it) && !labels.contains(&it.name);
+        let is_one_word = |it: &(Value, Uses)| it.0.as_str().is_some_and(|it| !it.contains(' '));
         let operation_fields = names(&|it| it.role == Some(Role::F))
-            .or_else(|| names(&|it| may_name_operations(it) && !labels.contains(&it.name)))
+            .or_else(|| names(&|it| is_likely(it) && it.values.iter().all(is_one_word)))
+            .or_else(|| names(&is_likely))
             .or_else(|| names(&may_name_operations))
             .unwrap_or_default();
         if let [only] = &operation_fields[..] {
@@ -287,10 +295,9 @@ fn is_outcome(value: &Value) -> bool {
     Word::of(&Cell::of(value)).and_then(Word::outcome).is_some()
 }
 
-/// True if every operation has one of a few words, which differ in more than their numbers. It may have two records.
+/// True if every operation has one of a few texts, which differ in more than their numbers. It may have two records.
 fn may_name_operations(column: &Column) -> bool {
     let words = column.values.iter().filter_map(|it| it.0.as_str());
-    let words = words.filter(|it| !it.contains(' '));
     column.role.is_none()
         && (2..=SHOWN_MAX).contains(&column.values.len())
         && 2 * column.count() >= column.cells.len()
