@@ -5,8 +5,6 @@
 
 use std::cmp::Ordering;
 
-use crate::parallel;
-
 pub(crate) trait Sort<T> {
     /// Sorts by any key, which is computed once for each item.
     fn order_by<K: Ord>(&mut self, key: impl FnMut(&T) -> K);
@@ -83,12 +81,9 @@ fn by_blocks(times: &[u64]) -> Option<Vec<u32>> {
     const BLOCK: usize = 1 << 14;
     let (mut order, mut moves) = (Vec::<u32>::with_capacity(times.len()), 0);
     let time = |at: u32| times[at as usize];
-    let blocks: Vec<&[u64]> = times.chunks(BLOCK).collect();
-    for mut later in parallel::map(blocks.len(), &|number| by_radix(blocks[number])) {
+    for block in times.chunks(BLOCK) {
         let first = order.len() as u32;
-        for at in &mut later {
-            *at += first;
-        }
+        let later: Vec<u32> = by_radix(block).into_iter().map(|it| first + it).collect();
         let earlier = order.split_off(order.partition_point(|&it| time(it) <= time(later[0])));
         moves += earlier.len();
         if moves > first as usize + BLOCK {

@@ -201,6 +201,11 @@ impl Values {
         (!small).then(|| self.stored(id.0))
     }
 
+    /// The canonical JSON texts of all values but small integers.
+    pub(super) fn all_stored(&self) -> impl Iterator<Item = &[u8]> {
+        (0..self.ends.len() as u32).map(|id| self.stored(id))
+    }
+
     /// True for null, false, 0 and the empty string.
     pub(crate) fn is_zero(&self, id: ValueId) -> bool {
         match id.small_integer() {

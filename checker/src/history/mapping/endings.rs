@@ -73,21 +73,17 @@ impl Endings {
             ending.signals.len() == signals.len()
                 && pairs.all(|(old, new)| old.0 == new.0 && new.1.is(&old.1))
         };
-        match recent
-            .iter()
-            .position(|&it| self.distinct.get(it as usize).is_some_and(is_same))
-        {
-            Some(0) => {}
-            Some(at) => recent[..=at].rotate_right(1),
-            None => {
-                recent.rotate_right(1);
-                recent[0] = self.distinct.len() as u32;
-                self.distinct.push(Ending {
-                    shape,
-                    signals: signals.iter().map(|it| (it.0, it.1.value())).collect(),
-                    first_row: row,
-                });
-            }
+        let is_own = |it: &u32| self.distinct.get(*it as usize).is_some_and(is_same);
+        if let Some(at) = recent.iter().position(is_own) {
+            recent.swap(0, at);
+        } else {
+            recent.rotate_right(1);
+            recent[0] = self.distinct.len() as u32;
+            self.distinct.push(Ending {
+                shape,
+                signals: signals.iter().map(|it| (it.0, it.1.value())).collect(),
+                first_row: row,
+            });
         }
         self.rows.push((row as u32, recent[0]));
     }

@@ -103,7 +103,7 @@ impl Mapper {
     #[inline]
     pub(super) fn skips_header(&mut self, cells: &Cells) -> bool {
         // The first cell may begin with a byte order mark.
-        let mut others = cells.iter().skip(1).rev();
+        let mut others = cells.iter().skip(1);
         let is_header = others.len() > 0
             && others.all(|(field, cell)| match cell {
                 Cell::Text(text) => *text == self.layout.names[*field],

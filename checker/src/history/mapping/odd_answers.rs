@@ -99,11 +99,20 @@ pub(crate) fn odd_conditions(history: &History) -> Vec<usize> {
         return Vec::new();
     }
     // Most conditions have a positive number, which spares parsing them.
-    let may_be_odd = |argument: ValueId| {
-        let json = history.values().json_bytes(argument).unwrap_or_default();
+    let is_odd_pair = |json: &[u8]| {
         let mut expected = json.iter().take_while(|it| **it != b',');
-        json.starts_with(b"[-")
-            || !(json.starts_with(b"[null") || expected.any(|it| matches!(it, b'1'..=b'9')))
+        json.starts_with(b"[")
+            && (json.starts_with(b"[-")
+                || !(json.starts_with(b"[null") || expected.any(|it| matches!(it, b'1'..=b'9'))))
+    };
+    if !history.values().all_stored().any(is_odd_pair) {
+        return Vec::new();
+    }
+    let may_be_odd = |argument: ValueId| {
+        history
+            .values()
+            .json_bytes(argument)
+            .is_some_and(is_odd_pair)
     };
     let written = LazyCell::new(|| written_values(history));
     let looks = LazyCell::new(|| Looks::of(history, &written));
