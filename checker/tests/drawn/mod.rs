@@ -227,7 +227,20 @@ fn a_history_keeps_its_verdict_however_it_is_written() {
         let found = verdict(&report).map_err(context)?;
         decided += u64::from(expected != Verdict::Unknown);
         kept += u64::from(expected != Verdict::Unknown && found == expected);
+        // A table turns the appended text "12" into a number, which may stand for no value as 9999 may.
+        let is_asked_as_number = |question: &serde_json::Value| {
+            let text = &question["value"];
+            text.as_str()
+                .is_some_and(|it| it.len() > 1 && it.parse::<u64>().is_ok())
+                && calls.iter().any(|it| it.answer == *text)
+                && !writing.text.contains(&text.to_string())
+        };
         let may_differ = match (expected, found) {
+            (Verdict::Invalid, Verdict::Unknown)
+                if is_asked_as_number(&report.details["questions"][0]) =>
+            {
+                true
+            }
             (Verdict::Valid, Verdict::Invalid) => false,
             (Verdict::Invalid, Verdict::Valid) => tick > 1,
             _ => tick > 1 || !writing.is_complete,
