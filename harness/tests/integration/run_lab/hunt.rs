@@ -186,28 +186,36 @@ scenes: [lag]
     );
 }
 
-#[test]
-fn a_scene_finds_the_bug_that_needs_its_cluster_or_its_promise() {
+/// A scene finds a bug that needs its cluster or its promise, and the sound node survives its whole first pass.
+fn find_with_scene(scene: &str, bug: &str) {
     if !built("ordeal-node-bugs").is_file() {
         return skip("ordeal-node-bugs is not built");
     }
     let Some(lab) = Lab::up("promised", 5) else {
         return;
     };
-    for (scene, bug) in [
-        ("spare", "joint-skipped"),
-        ("partial-partition", "no-check-quorum"),
-        ("emptied-disk", "wiped-votes"),
-    ] {
-        let line = format!(
-            "hunt --system raft-node --scenario scene:{scene} --for 1h --fail-fast --labs 1"
-        );
-        lab.ordeal(&format!(
-            "{line} --set binary=ordeal-node-bugs --set bugs=[{bug}]"
-        ))
-        .exits(1);
-        lab.ordeal(&format!("{line} --passes 1")).exits(0);
-    }
+    let line =
+        format!("hunt --system raft-node --scenario scene:{scene} --for 1h --fail-fast --labs 1");
+    lab.ordeal(&format!(
+        "{line} --set binary=ordeal-node-bugs --set bugs=[{bug}]"
+    ))
+    .exits(1);
+    lab.ordeal(&format!("{line} --passes 1")).exits(0);
+}
+
+#[test]
+fn a_scene_finds_the_bug_that_needs_a_spare_node() {
+    find_with_scene("spare", "joint-skipped");
+}
+
+#[test]
+fn a_scene_finds_the_bug_that_needs_a_partial_partition() {
+    find_with_scene("partial-partition", "no-check-quorum");
+}
+
+#[test]
+fn a_scene_finds_the_bug_that_needs_an_emptied_disk() {
+    find_with_scene("emptied-disk", "wiped-votes");
 }
 
 #[test]
