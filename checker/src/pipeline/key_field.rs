@@ -12,7 +12,7 @@ use crate::history::clock::has_word;
 use crate::history::mapping::accesses::written_value;
 use crate::history::mapping::{Kind, is_explained};
 use crate::history::question::{ADVICE, quoted};
-use crate::history::{History, Process, Type, ValueId, name};
+use crate::history::{History, NODE_FIELDS, Process, Type, ValueId, name};
 use crate::model::options::Options;
 use crate::report::{Report, Verdict};
 
@@ -44,7 +44,7 @@ pub(super) fn check_again(history: &History, options: &Options, mut report: Repo
     let is_suspect = |field: &&str| {
         let is_named = has_word(field, USUAL_WORDS);
         if !is_free_form {
-            return is_invalid || is_named;
+            return (is_invalid || is_named) && !names_the_nodes(history, field);
         }
         let is_id = !has_keys && field.eq_ignore_ascii_case("id");
         if is_explained(field) || !(is_invalid || is_named || is_id || reads_values) {
@@ -200,6 +200,18 @@ fn invocations(history: &History) -> impl Iterator<Item = usize> {
     let rows = history.rows().enumerate();
     rows.filter(|(_, op)| op.type_ == Type::Invoke && op.process != Process::Nemesis)
         .map(|it| it.0)
+}
+
+/// True if a field has another name for `node`, and no operation has a node that differs from it.
+fn names_the_nodes(history: &History, field: &str) -> bool {
+    if !NODE_FIELDS.contains(&field) {
+        return false;
+    }
+    let column = history.ignored_column(field);
+    let text = |value| name(history.values().value(value));
+    invocations(history)
+        .filter(|&row| !column[row].is_null())
+        .all(|row| history.node(row).map(text) == Some(text(column[row])))
 }
 
 /// True if two operations on one key differ in a field.

@@ -390,6 +390,34 @@ fn objects_that_are_not_named_by_the_key() {
 }
 
 #[test]
+fn a_field_that_names_the_nodes_is_no_key() {
+    let check_with = |field: &str, node: Option<&str>, answer: Value| {
+        let op = |type_, f, place: &str, value: &Value| {
+            let mut op = json!({"process": 0, "type": type_, "f": f, field: place, "value": value});
+            if let Some(node) = node {
+                op["node"] = node.into();
+            }
+            op.to_string() + "\n"
+        };
+        let ops = [
+            op("invoke", "write", "a", &json!(1)),
+            op("ok", "write", "a", &json!(1)),
+            op("invoke", "read", "a", &NULL),
+            op("ok", "read", "a", &json!(1)),
+            op("invoke", "read", "b", &NULL),
+            op("ok", "read", "b", &answer),
+        ];
+        check_text(&ops.concat())
+    };
+    for field in ["replica", "server"] {
+        assert_eq!(check_with(field, None, json!(1)).verdict, Verdict::Valid);
+        assert_eq!(check_with(field, None, NULL).verdict, Verdict::Invalid);
+        let beside_a_node = check_with(field, Some("n1"), NULL);
+        assert_misread(&beside_a_node, &[&format!("--field key={field}")]);
+    }
+}
+
+#[test]
 fn two_recordings_in_one_file() {
     let run = r#"{"index":0,"time":10,"process":0,"type":"invoke","f":"write","value":1}
 {"index":1,"time":20,"process":0,"type":"ok","f":"write","value":1}
