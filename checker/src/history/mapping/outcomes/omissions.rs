@@ -6,7 +6,8 @@ use super::super::statements::Meaning;
 use super::{Answer, Cell, Kind, Outcomes, Role, Shape, Signal, Source, Usage};
 
 impl Usage<'_> {
-    /// True if a `cas` lacks its flag, or the answer, the receipt or the version that other writes have, and the file shows refusals in no other way.
+    /// True if a `cas` lacks its flag, or the answer, the receipt or the version that other writes have,
+    /// and the file shows refusals in no other way.
     fn may_be_silent_refusal(
         &self,
         shape: Shape,
