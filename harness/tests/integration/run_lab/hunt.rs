@@ -235,7 +235,12 @@ fn no_scene_follows_one_whose_removed_voter_did_not_return() {
     for run in ordeal_store::list(&lab.folder.join("store")).expect("runs") {
         let results: Value = run.read_json("results.json").expect("results");
         let turns = results["faults"].to_string();
-        assert!(turns.matches(" removed; before: ").count() <= 1, "{turns}");
+        // A removal with an unknown outcome may have left all voters in place.
+        let is_removal = |turn: &&Value| {
+            turn["outcome"] == "effective" && turn.to_string().contains(" removed; before: ")
+        };
+        let removals = results["faults"].as_array().into_iter().flatten();
+        assert!(removals.filter(is_removal).count() <= 1, "{turns}");
         left_out += turns.matches("left the cluster with fewer voters").count();
     }
     assert!(left_out > 0);
