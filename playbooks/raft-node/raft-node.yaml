@@ -118,6 +118,7 @@ members:
     voters: json.groups[group or 0].configuration.voters
     learners: json.groups[group or 0].configuration.learners
     changing: json.groups[group or 0].configuration.outgoing
+    committed: json.groups[group or 0].configuration.index <= json.groups[group or 0].commit
     wiped: json.groups[group or 0].wiped
     history: json.lineage
     version: json.groups[group or 0].configuration.index

@@ -415,6 +415,7 @@ impl Check<'_> {
             .into_iter()
             .chain(&view.learners)
             .chain(&view.changing)
+            .chain(&view.committed)
             .chain(&view.wiped)
             .chain(&view.version)
             .chain(&view.history)

@@ -267,3 +267,28 @@ fn rebuilding_leaves_a_folder_alone_that_is_not_a_nodes() {
     rebuild.exits(0);
     assert!(folder.join("old-1/log").exists());
 }
+
+#[test]
+fn a_node_keeps_its_data_until_its_removal_is_committed() {
+    let Some(lab) = Lab::deployed("uncommitted", 3) else {
+        return;
+    };
+    let (first, stopped, leaving) = match lab.json("members list")["leader"].as_u64() {
+        Some(2) => ("n2", "n3", "n1"),
+        Some(3) => ("n3", "n1", "n2"),
+        _ => ("n1", "n2", "n3"),
+    };
+    lab.ordeal(&format!("cluster kill {stopped}")).exits(0);
+    // The leader reports the new members at once, but needs the stopped node to commit them.
+    let retire = format!("members set {first} {stopped} --retire");
+    let removal = lab.forced(&retire).attempt();
+    assert_ne!(removal.code, Some(0), "{}", removal.text());
+    assert_contains(&removal.stderr, &[&format!("remove {leaving}: timed out")]);
+    assert_contains(&files(&lab, leaving, DATA), &[".wal"]);
+
+    lab.ordeal(&format!("cluster start {stopped}")).exits(0);
+    wait_until("the removal can be finished", || {
+        lab.ordeal(&retire).attempt().code == Some(0)
+    });
+    assert_eq!(files(&lab, leaving, DATA), "");
+}

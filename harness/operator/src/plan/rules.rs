@@ -72,9 +72,12 @@ pub(super) fn judge<'a>(now: &'a Snapshot, step: &Step) -> Result<Judged<'a>, Re
             it.becomes_cluster(slice::from_ref(node));
         }
     }
-    // A majority that has just lost its leader, or has just formed, elects one.
+    // A majority that has just lost its leader, or has just formed, elects one, who commits the members.
     if (now.is_confirmed() || !now.has_quorum()) && !it.after.is_confirmed() {
         it.after.leader = it.after.nodes(|node, _| it.after.votes(node)).pop();
+        if let Some(members) = &mut it.after.members {
+            members.is_uncommitted = false;
+        }
     }
     Ok(it)
 }

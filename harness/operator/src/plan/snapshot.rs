@@ -233,7 +233,7 @@ impl Snapshot {
         members.iter().any(|node| nodes.contains(node)) && 2 * left.count() < members.len()
     }
 
-    /// True if the members are current: a majority works, and its leader has answered.
+    /// True if the members are current: they are committed, a majority works, and its leader has answered.
     pub(crate) fn is_confirmed(&self) -> bool {
         // A leader with a full disk can still hand its leadership over.
         let is_full = |node| {
@@ -245,7 +245,10 @@ impl Snapshot {
             let host = self.host(leader);
             self.votes(leader) || host.is_auxiliary || host.responds && is_full(leader)
         });
-        let is_changing = self.members.as_ref().is_some_and(|now| now.changing);
+        let is_changing = self
+            .members
+            .as_ref()
+            .is_some_and(|now| now.changing || now.is_uncommitted);
         self.has_quorum() && !is_changing && (has_leader || !self.system.has_leader)
     }
 

@@ -376,6 +376,8 @@ pub struct ViewDefinition {
     pub learners: Option<String>,
     /// True while a change is in progress.
     pub changing: Option<String>,
+    /// False while the responding node reports members that are not committed yet. Only for systems that report such members.
+    pub committed: Option<String>,
     /// True if the responding node has lost its data, and with it its vote.
     pub wiped: Option<String>,
     /// Identifies the cluster that the node's data belongs to. Nodes that report a different

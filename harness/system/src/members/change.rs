@@ -148,14 +148,16 @@ impl Members {
         );
         let (mut tried, mut accepted) = (false, false);
         let mut problem = "there is no leader".to_owned();
+        let is_done = |now: &Observation, accepted: bool| match (change, &now.configuration) {
+            (Change::Transfer, _) => now.leader.as_deref() == Some(target),
+            (_, Some(members)) => {
+                members.shows(change, target, other) && (accepted || !members.is_uncommitted)
+            }
+            (_, None) => false,
+        };
         while start.elapsed() < within {
             let now = self.observe().await;
-            let is_done = match (change, &now.configuration) {
-                (Change::Transfer, _) => now.leader.as_deref() == Some(target),
-                (_, Some(members)) => members.shows(change, target, other),
-                (_, None) => false,
-            };
-            if is_done {
+            if is_done(&now, accepted) {
                 if tried && !accepted {
                     // It was accepted, and the response was lost.
                     self.start_at(Starts::WhenAdded, change, target).await?;
@@ -173,7 +175,7 @@ impl Members {
                     self.prepare_addition(change, target, members.as_ref())
                         .await?;
                 }
-                tried = true;
+                let is_repeated = std::mem::replace(&mut tried, true);
                 // The cluster knows a member by its former address until it is readdressed.
                 let known = |name: &str| {
                     let node = self.counted(self.system.node(name)?);
@@ -189,6 +191,8 @@ impl Members {
                     }
                     // It may only have refused because it does not lead.
                     Err(_) if deputy.is_some() => {}
+                    // An earlier request may have been committed in the meantime.
+                    Err(_) if is_repeated && is_done(&self.observe().await, false) => {}
                     Err(Refusal::Final(why)) => return Err(format!("{name} {target}: {why}")),
                     Err(Refusal::Temporary(why)) => problem = why,
                 }
@@ -197,6 +201,8 @@ impl Members {
         }
         if accepted {
             problem = "the change was accepted but has not taken effect".into();
+        } else if change != Change::Transfer && is_done(&self.observe().await, true) {
+            problem += "; the change has begun, and the next leader may commit or undo it";
         }
         Err(format!(
             "{name} {target}: timed out after {within:?}: {problem}"

@@ -129,6 +129,8 @@ pub struct Configuration {
     pub never_leading: BTreeSet<String>,
     /// True while a change is in progress.
     pub changing: bool,
+    /// True if the node that reports these members does not know them to be committed. Another leader may undo them.
+    pub is_uncommitted: bool,
     /// Grows with every change, in systems that report it.
     pub version: u64,
     /// The nodes that respond now, members or not.

@@ -41,6 +41,7 @@ struct CompiledView {
     voters: Expr,
     learners: Expr,
     changing: Expr,
+    committed: Expr,
     wiped: Expr,
     history: Expr,
     version: Expr,
@@ -72,6 +73,7 @@ impl Members {
                 version: or_default(&view.version, "0")?,
                 learners: or_default(&view.learners, "[]")?,
                 changing: or_default(&view.changing, "false")?,
+                committed: or_default(&view.committed, "true")?,
                 wiped: or_default(&view.wiped, "false")?,
                 history: or_default(&view.history, "none")?,
                 lag: engine.optional(view.lag.as_deref(), &names)?,
@@ -156,6 +158,7 @@ impl Members {
                 leader == Some(node),
                 agreeing.count(),
                 view.voters.len(),
+                !view.is_uncommitted,
             )
         })?;
         let mut reachable: BTreeSet<String> = reports.keys().map(ToString::to_string).collect();
@@ -228,6 +231,7 @@ impl Members {
                 voters: names(view.voters.eval(&answer)?)?,
                 learners: names(view.learners.eval(&answer)?)?,
                 changing: view.changing.eval(&answer)?.is_true(),
+                is_uncommitted: !view.committed.eval(&answer)?.is_true(),
                 wiped: wiped.then(|| node.to_owned()).into_iter().collect(),
                 version: u64::try_from(view.version.eval(&answer)?).unwrap_or(0),
                 ..Configuration::default()

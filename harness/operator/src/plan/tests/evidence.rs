@@ -106,6 +106,16 @@ fn a_weakness_is_named_and_protects_the_nodes_that_make_up_for_it() {
 }
 
 #[test]
+fn the_data_of_a_removed_node_is_only_obsolete_once_its_removal_is_committed() {
+    let wipe = |is_uncommitted| {
+        let seen = cluster(|it| (it.voters, it.is_uncommitted) = (names("n1 n2"), is_uncommitted));
+        objections(&seen, &Wish::Wipe(names("n3")))
+    };
+    assert_eq!(wipe(false), "");
+    assert!(wipe(true).contains("all data on n3 will be deleted"));
+}
+
+#[test]
 fn health_is_critical_without_a_quorum_or_a_leader() {
     let state = |reachable, wiped, leader: Option<&str>| {
         let mut seen = cluster(|it| (it.reachable, it.wiped) = (names(reachable), names(wiped)));
