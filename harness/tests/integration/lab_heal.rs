@@ -45,7 +45,7 @@ fn is_paused(lab: &Lab) -> bool {
 }
 
 fn has_daemon(lab: &Lab) -> bool {
-    lab.exec_ok("n1", &["pgrep", "-x", "-f", "sleep 1000"])
+    lab.exec_ok("n1", &["pgrep", "-x", "-f", "sleep infinity"])
 }
 
 /// Heals from the journals alone. With `--on`, it would also heal faults that they do not list.

@@ -29,7 +29,7 @@ pub(crate) fn with_scene(lab: Option<Lab>, test: impl AsyncFnOnce(&Lab, &mut Sce
 const IDLE_SYSTEM: &str = "
 name: idle
 data: [/var/lib/idle]
-daemon: {argv: [sleep, '1000'], log: /var/log/idle.log}
+daemon: {argv: [sleep, infinity], log: /var/log/idle.log}
 ready: {command: [echo], answer: status == 0}
 client: {exec: {argv: [cat]}}
 operations: {}
@@ -53,7 +53,7 @@ pub(crate) fn system(text: &str, cluster: &Cluster) -> Arc<System> {
 pub(crate) fn idle() -> Daemon {
     Daemon {
         name: "idle".into(),
-        argv: ["sleep", "1000"].map(str::to_owned).to_vec(),
+        argv: ["sleep", "infinity"].map(str::to_owned).to_vec(),
         env: BTreeMap::new(),
         cwd: "/var/lib/idle".into(),
         log: "/var/log/idle.log".into(),

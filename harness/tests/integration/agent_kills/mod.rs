@@ -59,7 +59,7 @@ fn run(lab: &Lab, victim: &str, moment: &str, number: usize) -> bool {
             "cd /opt; rm -f requests struck done applied; echo {victim} {moment} {number} >plan"
         ),
     );
-    let bystander = || sh(lab, "n1", "pgrep -fx 'sleep 1000'");
+    let bystander = || sh(lab, "n1", "pgrep -fx 'sleep infinity'");
     let (before, mut harness) = (bystander(), lab.run(PLAYBOOK).start());
     let has_struck = || lab.exec_ok("n1", &["test", "-e", "/opt/struck"]);
     if victim == "harness" {
