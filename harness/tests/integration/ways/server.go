@@ -47,8 +47,11 @@ func main() {
 		damage = flaw
 	}
 	file := must(os.OpenFile("counter", os.O_RDWR|os.O_CREATE, 0o600))
-	must(0, must(os.Open(".")).Sync())
 	count, _ := strconv.Atoi(string(must(os.ReadFile("counter"))))
+	// A search could cut the power at this call of a restart. Its finding would then need a kill as well.
+	if flaw != "no-sync" || count == 0 {
+		must(0, must(os.Open(".")).Sync())
+	}
 	if flaw == "two-panics" && count > 0 {
 		fmt.Printf([]string{"panic: page %d is torn\n", "panic: segment %d is missing\n"}[id%2], count)
 	}
