@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::glossary;
 use crate::history::entry::{Entry, entries};
-use crate::history::{Extent, History, Outcome, ValueId};
+use crate::history::{Doubt, Extent, History, Outcome, ValueId};
 use crate::integer;
 use crate::model::initial::Initial;
 use crate::model::options::Options;
@@ -176,6 +176,20 @@ impl Tally<'_> {
     pub(crate) fn undecided(&mut self, reason: String) {
         self.report.verdict = Verdict::Unknown;
         self.report.reason.get_or_insert(reason);
+    }
+
+    /// True if the recording does not show which of two operations began first.
+    pub(crate) fn began_together(&self, one: &Entry, other: &Entry) -> bool {
+        self.history.has_doubt(Doubt::Ties)
+            && one.process != other.process
+            && self.time_ns(one.invoked) == self.time_ns(other.invoked)
+    }
+
+    /// Withholds a valid verdict, because the last reads [began together](Self::began_together) and disagree.
+    pub(crate) fn last_reads_disagree(&mut self) {
+        let reason = "the verdict depends on which read was the last, but several began at the same time: \
+                      record times with a finer clock";
+        self.undecided(reason.to_owned());
     }
 
     /// Records that the clients broke a precondition of the model. All findings are then discarded.

@@ -294,3 +294,85 @@ fn the_node_that_differs_from_the_majority_is_blamed() {
         );
     }
 }
+
+/// Makes the `writes`, and then has two processes read through one node. The second begins `delay_ms` after the first.
+fn with_two_last_reads(
+    model: Model,
+    writes: &[(&str, Value, Value)],
+    answers: [&Value; 2],
+    delay_ms: u64,
+) -> Report {
+    let mut ops = Vec::new();
+    let mut call = |process: u64, time_ms: u64, f: &str, argument: Value, answer: &Value| {
+        for (time_ms, type_, value) in [(time_ms, "invoke", &argument), (time_ms + 5, "ok", answer)]
+        {
+            let op = json!({"process": process, "node": "a", "time_ms": time_ms, "type": type_, "f": f, "value": value});
+            ops.push((time_ms, op.to_string()));
+        }
+    };
+    for (nth, (f, argument, answer)) in (1..).zip(writes) {
+        call(0, 10 * nth, f, argument.clone(), answer);
+    }
+    for (process, time_ms, answer) in [(1, 100, answers[0]), (2, 100 + delay_ms, answers[1])] {
+        if model == log::MODEL {
+            call(
+                process,
+                time_ms,
+                "poll",
+                json!({"from": "beginning"}),
+                answer,
+            );
+            call(
+                process,
+                time_ms + 10 * process,
+                "poll",
+                Value::Null,
+                &json!([]),
+            );
+        } else {
+            call(process, time_ms, "read", Value::Null, answer);
+        }
+    }
+    ops.sort_by_key(|it| it.0);
+    let lines: Vec<String> = ops.into_iter().map(|it| it.1).collect();
+    check(&read_text(&lines.join("\n")), &Options::new(model))
+}
+
+#[test]
+fn the_order_of_the_lines_does_not_decide_which_read_was_the_last() {
+    let write = |f, value| (f, json!(value), json!(value));
+    let poll = ("poll", Value::Null, records(&[0, 1]).1);
+    let [adds, removal] =
+        ["add", "remove"].map(|f| vec![write("add", 1), write("add", 2), write(f, 2)]);
+    let sends = vec![write("send", 0), write("send", 1), poll];
+    let deletion = [sends.clone(), vec![write("delete", 1)]].concat();
+    let [one, both] = [json!([1]), json!([1, 2])];
+    let [short, long] = [records(&[0]).1, records(&[0, 1]).1];
+    let registers = vec![write("write", 1), write("write", 2)];
+    for (model, writes, right, wrong) in [
+        (set_full::MODEL, &adds, &both, &one),
+        (set_full::MODEL, &removal, &one, &both),
+        (eventual::SET, &adds, &both, &one),
+        (eventual::REGISTER, &registers, &json!(2), &json!(1)),
+        (log::MODEL, &sends, &long, &short),
+        (log::MODEL, &deletion, &short, &long),
+    ] {
+        for (answers, delay_ms, expected) in [
+            ([right, wrong], 0, Verdict::Unknown),
+            ([wrong, right], 0, Verdict::Unknown),
+            ([right, right], 0, Verdict::Valid),
+            ([wrong, wrong], 0, Verdict::Invalid),
+            ([right, wrong], 1, Verdict::Invalid),
+            ([wrong, right], 1, Verdict::Valid),
+        ] {
+            let report = with_two_last_reads(model, writes, answers, delay_ms);
+            let case = format!("{model}, {answers:?}, {delay_ms} ms: {:?}", report.reason);
+            assert_eq!(report.verdict, expected, "{case}");
+            assert_eq!(
+                case.contains("finer clock"),
+                expected == Verdict::Unknown,
+                "{case}"
+            );
+        }
+    }
+}

@@ -11,7 +11,7 @@
 use hashbrown::{HashMap, HashSet};
 use serde_json::{Value, json};
 
-use super::replicas::{is_flagged, node_of, replica_name, replicas, require_final_reads};
+use super::replicas::{is_flagged, node_of, replica_name, replicas, require_final_reads, rivals};
 use super::{Finding, Model, Operation, Setting, register, set_full};
 use crate::blame::CULPRIT;
 use crate::history::entry::Entry;
@@ -182,7 +182,14 @@ fn check_register(tally: &mut Tally, entries: &[Entry]) {
     }
     let finals: Vec<_> = finals
         .iter()
-        .map(|&(at, doubt)| (reads[at], values[at].as_str(), doubt))
+        .map(|&(at, doubt)| {
+            let rivals = rivals(tally, &reads, at, true);
+            let is_disputed = rivals.iter().any(|&it| values[it] != values[at]);
+            if is_disputed {
+                tally.last_reads_disagree();
+            }
+            (reads[at], values[at].as_str(), doubt || is_disputed)
+        })
         .collect();
     object.check(tally, &finals);
 }
@@ -234,18 +241,31 @@ fn check_set(tally: &mut Tally, entries: &[Entry]) {
             }
         }
     }
-    let members = |read: usize| {
+    let members = |read: usize| -> HashSet<Value> {
         list(&tally.value(reads[read].answer))
             .iter()
             .cloned()
             .collect()
     };
-    let members: Vec<HashSet<Value>> = finals.iter().map(|it| members(it.0)).collect();
+    // For each final read: its elements, and those on which a rival disagrees with it.
+    let members: Vec<[HashSet<Value>; 2]> = finals
+        .iter()
+        .map(|&(at, _)| {
+            let (own, rivals) = (members(at), rivals(tally, &reads, at, true));
+            let disputed = rivals.into_iter().flat_map(|it| &own ^ &members(it));
+            let disputed = disputed.collect();
+            [own, disputed]
+        })
+        .collect();
+    if members.iter().any(|[_, disputed]| !disputed.is_empty()) {
+        tally.last_reads_disagree();
+    }
     for (element, object) in &elements {
-        let finals = finals
-            .iter()
-            .zip(&members)
-            .map(|(&(at, doubt), all)| (reads[at], state(all.contains(element)), doubt));
+        let finals = finals.iter().zip(&members);
+        let finals = finals.map(|(&(at, doubt), [all, disputed])| {
+            let doubt = doubt || disputed.contains(element);
+            (reads[at], state(all.contains(element)), doubt)
+        });
         object.check(tally, &finals.collect::<Vec<_>>());
     }
 }

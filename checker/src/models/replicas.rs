@@ -59,6 +59,19 @@ pub(super) fn replicas(tally: &Tally, entries: &[Entry]) -> Vec<Replica> {
     replicas
 }
 
+/// The reads that began together with the last one, and so may have been later. Only a read through the same
+/// node can take the place of a final read.
+pub(super) fn rivals(tally: &Tally, reads: &[Entry], last: usize, is_final: bool) -> Vec<usize> {
+    let (read, time) = (&reads[last], |it: &Entry| tally.time_ns(it.invoked));
+    let replica = |it: &Entry| (node_of(tally, it).ok_or(it.process), is_flagged(tally, it));
+    let recent = (0..last).rev();
+    recent
+        .take_while(|&it| time(&reads[it]) == time(read))
+        .filter(|&it| tally.began_together(&reads[it], read))
+        .filter(|&it| !is_final || replica(&reads[it]) == replica(read))
+        .collect()
+}
+
 /// Withholds a valid verdict if a replica that was asked has none of these final reads, which then do not
 /// show that all replicas agree. Without nodes, a process stands for a replica if it makes a flagged read.
 pub(super) fn require_final_reads(tally: &mut Tally, entries: &[Entry], finals: &[Entry]) {

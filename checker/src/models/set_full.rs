@@ -20,7 +20,7 @@ use std::time::Duration;
 use hashbrown::{HashMap, HashSet};
 use serde_json::json;
 
-use super::replicas::{Replica, node_of, replica_name, replicas};
+use super::replicas::{Replica, node_of, replica_name, replicas, rivals};
 use super::{Finding, Model, Operation};
 use crate::history::entry::Entry;
 use crate::history::{Call, ValueId};
@@ -240,12 +240,27 @@ struct Reads<'a> {
     replicas: Vec<Replica>,
     /// True if every node that served an operation has served a read.
     have_all_read: bool,
+    /// The last read and the final ones, each with its [`rivals`].
+    rivals: Vec<(usize, Vec<usize>)>,
 }
 
 impl Reads<'_> {
     fn finals(&self) -> impl Iterator<Item = (usize, &Replica)> {
         let replicas = self.replicas.iter();
         replicas.filter_map(|it| Some((it.final_read?, it)))
+    }
+
+    /// The last or final reads that disagree with a rival. They prove nothing.
+    fn disputed(&self, tally: &mut Tally, is_wrong: impl Fn(usize) -> bool) -> Vec<usize> {
+        let disputed = self
+            .rivals
+            .iter()
+            .filter(|(read, rivals)| rivals.iter().any(|&it| is_wrong(it) != is_wrong(*read)));
+        let disputed: Vec<usize> = disputed.map(|it| it.0).collect();
+        if !disputed.is_empty() {
+            tally.last_reads_disagree();
+        }
+        disputed
     }
 
     /// The period that covers a read.
@@ -266,10 +281,15 @@ fn check_elements(tally: &mut Tally, entries: &[Entry]) {
     tally.count("elements", elements.len() as u64);
     tally.count("reads", all.len() as u64);
     let last_read = all.last().map(|read| read.invoked);
+    let finals: Vec<usize> = replicas.iter().filter_map(|it| it.final_read).collect();
+    let rivals = (finals.iter().copied().chain(all.len().checked_sub(1)))
+        .map(|read| (read, rivals(tally, &all, read, finals.contains(&read))))
+        .collect();
     let reads = Reads {
         all,
         replicas,
         have_all_read,
+        rivals,
     };
     let mut never_read = 0_u64;
     for element in &elements {
@@ -302,6 +322,8 @@ fn check_present(tally: &mut Tally, element: &Element, reads: &Reads) {
             .covering(&periods, read)
             .filter(|_| !element.is_in(read))
     };
+    let disputed = reads.disputed(tally, |read| miss(read).is_some());
+    let miss = |read| miss(read).filter(|_| !disputed.contains(&read));
     let last = reads.all.len() - 1;
     let lacking = reads
         .finals()
@@ -353,10 +375,12 @@ fn check_absent(tally: &mut Tally, element: &Element, reads: &Reads) {
         Some((*period, *read? as usize))
     });
     let Some(first) = first else { return };
+    let is_wrong = |read| element.is_in(read) && reads.covering(&periods, read).is_some();
+    let disputed = reads.disputed(tally, is_wrong);
     let finals = reads.finals().map(|(read, it)| (read, it.is_in_doubt));
     let having = finals
         .chain([(reads.all.len() - 1, false)])
-        .filter(|it| element.is_in(it.0));
+        .filter(|it| element.is_in(it.0) && !disputed.contains(&it.0));
     let having = having.filter_map(|(read, it)| Some((reads.covering(&periods, read)?, it)));
     let (name, (period, read)) = match having.min_by_key(|(_, is_in_doubt)| *is_in_doubt) {
         Some((read, false)) => ("resurrected", read),

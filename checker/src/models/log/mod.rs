@@ -189,7 +189,7 @@ fn check_log(tally: &mut Tally, entries: &[Entry]) {
     let records = log.records();
     let removals = removals::of(tally, entries);
     log.removable = removals::possible(&removals, &records);
-    let reads = final_reads(&polls);
+    let reads = final_reads(tally, &polls);
     check_consumers(tally, &log, &polls);
     log.check_lost(tally);
     check_send_order(tally, &acknowledged, &records, &seen);
@@ -268,13 +268,20 @@ struct FullRead<'a> {
     polled: BTreeMap<i64, Entry<'a>>,
     /// Its last poll, if that returned nothing new and no later poll through the node failed.
     end: Option<Entry<'a>>,
+    /// The offsets of each full read through the same node that began together with it, and so may have been later.
+    rivals: Vec<HashSet<i64>>,
 }
 
 impl<'a> FullRead<'a> {
     /// The poll that proves that the read lacks an acknowledged record.
     fn miss(&self, offset: i64, send: &Entry) -> Option<Entry<'a>> {
         self.lacks(offset)
-            .filter(|_| send.ended < self.first.entry.invoked)
+            .filter(|_| send.ended < self.first.entry.invoked && !self.is_disputed(offset))
+    }
+
+    fn is_disputed(&self, offset: i64) -> bool {
+        let has = self.polled.contains_key(&offset);
+        self.rivals.iter().any(|it| it.contains(&offset) != has)
     }
 
     /// The poll that passed an offset, or reached the end, without returning it.
@@ -288,7 +295,7 @@ impl<'a> FullRead<'a> {
 }
 
 /// The last full read through each node. Without nodes, that of each process.
-fn final_reads<'a>(polls: &'a [Poll<'a>]) -> Vec<FullRead<'a>> {
+fn final_reads<'a>(tally: &Tally, polls: &'a [Poll<'a>]) -> Vec<FullRead<'a>> {
     let mut reads: Vec<FullRead> = Vec::new();
     for poll in polls {
         let is_own = |read: &&mut FullRead| {
@@ -299,6 +306,7 @@ fn final_reads<'a>(polls: &'a [Poll<'a>]) -> Vec<FullRead<'a>> {
             first: poll,
             polled: BTreeMap::new(),
             end: None,
+            rivals: Vec::new(),
         };
         match reads.iter_mut().find(is_own) {
             Some(read) if !poll.entry.is_ok() => read.end = None,
@@ -317,6 +325,20 @@ fn final_reads<'a>(polls: &'a [Poll<'a>]) -> Vec<FullRead<'a>> {
             }
             read.end = (read.polled.len() == known).then_some(poll.entry);
         }
+    }
+    for read in reads.iter_mut().filter(|it| it.first.node.is_some()) {
+        let first = read.first;
+        let served = || (polls.iter()).filter(|it| it.node == first.node && it.entry.is_ok());
+        let rivals = served()
+            .filter(|it| it.is_from_beginning && tally.began_together(&it.entry, &first.entry));
+        read.rivals.extend(rivals.map(|rival| {
+            let Entry {
+                process, invoked, ..
+            } = rival.entry;
+            let own =
+                served().filter(|it| it.entry.process == process && it.entry.invoked >= invoked);
+            own.flat_map(|it| &it.offsets).copied().collect()
+        }));
     }
     reads
 }
@@ -350,7 +372,9 @@ fn check_final_reads(
         let mut misses = reads.iter();
         let Some((read, miss)) = misses.find_map(|it| Some((it, it.miss(offset, &send)?))) else {
             let is_due = |read: &FullRead| send.ended < read.first.entry.invoked;
-            if reads.iter().any(|read| is_due(read) && !has(read)) {
+            if reads.iter().any(|it| is_due(it) && it.is_disputed(offset)) {
+                tally.last_reads_disagree();
+            } else if reads.iter().any(|read| is_due(read) && !has(read)) {
                 tally.undecided(format!("a final read stopped before offset {offset}"));
             }
             continue;

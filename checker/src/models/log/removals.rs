@@ -113,7 +113,11 @@ pub(super) fn check(
         last_polls.extend(late.map(|&offset| (offset, poll.entry)));
     }
     for (offset, last) in last_polls {
-        let mut finals = reads.iter().filter_map(|it| it.polled.get(&offset));
+        let certain = reads.iter().filter(|it| !it.is_disputed(offset));
+        let mut finals = certain.filter_map(|it| it.polled.get(&offset));
+        let is_open = reads
+            .iter()
+            .any(|it| it.is_disputed(offset) || tally.began_together(&it.first.entry, &last));
         let later = || {
             reads
                 .iter()
@@ -121,6 +125,10 @@ pub(super) fn check(
         };
         let (name, poll) = match finals.find(|poll| is_late(&offset, poll)) {
             Some(poll) => ("resurrected", *poll),
+            None if is_open => {
+                tally.last_reads_disagree();
+                ("stale-removal", last)
+            }
             None if later().next().is_none() => ("resurrected", last),
             None => {
                 if later().all(|it| it.lacks(offset).is_none()) {
