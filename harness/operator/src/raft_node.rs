@@ -126,6 +126,18 @@ pub(super) fn runs_node(system: &System, daemon: &Daemon) -> bool {
         && founders(&daemon.argv).next().is_some()
 }
 
+/// Adds `members.view.committed` to a system that reads its members as `raft-node` does. The files of version 0.2
+/// lack it, and so do their copies and the records of their clusters.
+pub(super) fn complete_view(system: &mut System) {
+    const GROUP: &str = "json.groups[group or 0]";
+    if let Some(view) = system.definition.members.as_mut().map(|it| &mut it.view)
+        && view.voters == format!("{GROUP}.configuration.voters")
+    {
+        view.committed
+            .get_or_insert_with(|| format!("{GROUP}.configuration.index <= {GROUP}.commit"));
+    }
+}
+
 /// A Raft group on one node.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Group {
@@ -303,6 +315,20 @@ mod tests {
         // The second has the same parameters for its ports.
         for other in ["etcd", "hashicorp-raft"] {
             assert!(planned(other).unwrap_err().is::<UsageError>(), "{other}");
+        }
+    }
+
+    #[test]
+    fn only_a_view_of_the_node_is_completed() {
+        for name in ["raft-node", "raft-node-tls", "etcd", "hashicorp-raft"] {
+            let source = ordeal_system::find(name, std::path::Path::new(".")).unwrap();
+            let nodes = vec![ordeal_system::Node::new("n1", 1, "192.0.2.1", false)];
+            let mut system = ordeal_system::compile(&source, &[].into(), nodes).unwrap();
+            let members = system.definition.members.as_mut().unwrap();
+            let shipped = members.view.committed.take();
+            complete_view(&mut system);
+            let completed = system.definition.members.unwrap().view.committed;
+            assert_eq!(completed, shipped, "{name}");
         }
     }
 

@@ -14,7 +14,7 @@ use ordeal_yaml::source::Source;
 
 use super::identity::clusters::Origin;
 use super::identity::{Identity, Standing};
-use super::raft_node::never_leads;
+use super::raft_node::{complete_view, never_leads};
 use super::record::{Entry, Parameters, Record};
 
 const UNKNOWN: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::UNSPECIFIED); 2];
@@ -73,6 +73,7 @@ impl Recipe {
         {
             system.definition.health = present.definition.health;
         }
+        complete_view(&mut system);
         if let (Some(tls), Some(trust)) = (&system.tls, &self.trust) {
             tls.use_cluster(trust);
         }

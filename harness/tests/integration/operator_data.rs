@@ -1,7 +1,9 @@
 //! The operator's commands lose no data, and their advice works when it is followed.
 
 use crate::support::load::{Load, contents};
-use crate::support::{Folder, Lab, Output, Run, assert_contains, built, install, kill, wait_until};
+use crate::support::{
+    Folder, Lab, Output, Run, assert_contains, built, install, kill, repository, wait_until,
+};
 
 const DATA: &str = "/var/lib/ordeal/data";
 const ETCD_DATA: &str = "/var/lib/ordeal/etcd";
@@ -270,9 +272,28 @@ fn rebuilding_leaves_a_folder_alone_that_is_not_a_nodes() {
 
 #[test]
 fn a_node_keeps_its_data_until_its_removal_is_committed() {
-    let Some(lab) = Lab::deployed("uncommitted", 3) else {
+    if let Some(lab) = Lab::deployed("uncommitted", 3) {
+        retire_without_a_quorum(&lab);
+    }
+}
+
+#[test]
+fn a_removal_must_be_committed_also_with_the_system_file_of_an_earlier_release() {
+    let Some(lab) = Lab::up("unaware", 3) else {
         return;
     };
+    let present = repository("playbooks/raft-node/raft-node.yaml");
+    let present = std::fs::read_to_string(present).unwrap();
+    let (field, earlier): (Vec<_>, Vec<_>) = present
+        .lines()
+        .partition(|line| line.trim_start().starts_with("committed:"));
+    assert_eq!(field.len(), 1);
+    lab.folder.write("earlier.yaml", earlier.join("\n"));
+    lab.ordeal("cluster deploy --system earlier.yaml").exits(0);
+    retire_without_a_quorum(&lab);
+}
+
+fn retire_without_a_quorum(lab: &Lab) {
     let (first, stopped, leaving) = match lab.json("members list")["leader"].as_u64() {
         Some(2) => ("n2", "n3", "n1"),
         Some(3) => ("n3", "n1", "n2"),
@@ -284,11 +305,11 @@ fn a_node_keeps_its_data_until_its_removal_is_committed() {
     let removal = lab.forced(&retire).attempt();
     assert_ne!(removal.code, Some(0), "{}", removal.text());
     assert_contains(&removal.stderr, &[&format!("remove {leaving}: timed out")]);
-    assert_contains(&files(&lab, leaving, DATA), &[".wal"]);
+    assert_contains(&files(lab, leaving, DATA), &[".wal"]);
 
     lab.ordeal(&format!("cluster start {stopped}")).exits(0);
     wait_until("the removal can be finished", || {
         lab.ordeal(&retire).attempt().code == Some(0)
     });
-    assert_eq!(files(&lab, leaving, DATA), "");
+    assert_eq!(files(lab, leaving, DATA), "");
 }
