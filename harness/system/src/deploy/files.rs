@@ -289,7 +289,7 @@ pub fn find_program(name: &str, folder: &Path, kind: Kind) -> Result<PathBuf> {
     }
     let hint = match name {
         "ordeal-node-bugs" => {
-            "get it with `cargo install --git URL ordeal-node --features bugs`, from the URL that \
+            "get it with `cargo install --locked --git URL ordeal-node --features bugs`, from the URL that \
              ordeal came from; with the package ordeal-canaries; or, in a checkout, with \
              `cargo build --release --bin ordeal-node-bugs --features ordeal-node/bugs`"
         }

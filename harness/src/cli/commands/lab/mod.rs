@@ -21,7 +21,7 @@ use bench::LabBench;
 #[command(after_help = "Examples:\n  \
     ordeal lab up --nodes 3\n  \
     ordeal lab exec n1 -- ip address\n  \
-    ordeal lab exec control -- curl http://10.77.0.1:8080/status\n  \
+    ordeal lab exec control -- curl http://10.77.0.1:7000/status\n  \
     ordeal lab down")]
 pub(super) struct LabCommand {
     #[command(subcommand)]
