@@ -8,16 +8,12 @@ use hashbrown::{HashMap, HashSet};
 use serde_json::Value;
 
 use super::key_words::Words;
-use crate::history::clock::has_word;
 use crate::history::mapping::accesses::written_value;
-use crate::history::mapping::{Kind, is_explained};
+use crate::history::mapping::{Kind, is_explained, is_named_like_a_key};
 use crate::history::question::{ADVICE, quoted};
 use crate::history::{History, NODE_FIELDS, Process, Type, ValueId, name};
 use crate::model::options::Options;
 use crate::report::{Report, Verdict};
-
-const USUAL_WORDS: &str = "key account register reg object obj resource variable var item row doc document entity \
-    path file lock mutex queue topic stream slot cell counter bucket table partition shard";
 
 /// The field of a report's details for the unknown fields that change the verdict as parts of the key.
 pub(super) const POSSIBLE_KEYS: &str = "possible_keys";
@@ -42,7 +38,7 @@ pub(super) fn check_again(history: &History, options: &Options, mut report: Repo
     let reads_values =
         is_of_registers && !history.functions().iter().any(|f| f.ends_with("append"));
     let is_suspect = |field: &&str| {
-        let is_named = has_word(field, USUAL_WORDS);
+        let is_named = is_named_like_a_key(field);
         if !is_free_form {
             return (is_invalid || is_named) && !names_the_nodes(history, field);
         }

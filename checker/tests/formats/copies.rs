@@ -1,7 +1,10 @@
 //! A copy of a history keeps what was not understood, and so keeps its verdict.
 
+use std::fmt::Write as _;
+
 use ordeal_checker::history::{Format, History, ReadOptions, read, write};
 use ordeal_checker::{Options, Verdict, check, models};
+use serde_json::json;
 
 use crate::read_text;
 
@@ -28,4 +31,39 @@ fn text_formats_keep_unknown_fields() {
         let report = check(&copy, &Options::new(models::eventual_counter::MODEL));
         assert_eq!(report.verdict, Verdict::Invalid, "{format:?}");
     }
+}
+
+#[test]
+fn blocks_have_no_verdict_without_a_field_that_may_be_the_key() {
+    use Verdict::{Invalid, Unknown, Valid};
+    // The last read is of the first write's object.
+    let verdicts = |field: &str, second: &str, read: u8| {
+        let calls = [("write", "x", 1), ("write", second, 2), ("read", "x", read)];
+        let (mut events, mut rows) = (
+            String::new(),
+            format!("client,op,value,start,end,{field}\n"),
+        );
+        for ((f, object, value), at) in calls.into_iter().zip([1, 3, 5]) {
+            for type_ in ["invoke", "ok"] {
+                let op =
+                    json!({"process": 0, "type": type_, "f": f, "value": value, field: object});
+                writeln!(events, "{op}").unwrap();
+            }
+            writeln!(rows, "0,{f},{value},{at},{},{object}", at + 1).unwrap();
+        }
+        [events, rows].map(|log| {
+            let report = check(&copy(&read_text(&log), Format::Blocks), &Options::default());
+            let lacking = format!("{field:?}, which this copy lacks");
+            let names_field = report.reason.is_some_and(|it| it.contains(&lacking));
+            assert_eq!(names_field, report.verdict == Unknown, "{log}");
+            report.verdict
+        })
+    };
+    assert_eq!(verdicts("bucket", "y", 1), [Unknown, Unknown]);
+    assert_eq!(verdicts("bucket", "y", 2), [Unknown, Unknown]);
+    assert_eq!(verdicts("bucket", "x", 1), [Invalid, Unknown]);
+    assert_eq!(verdicts("bucket", "x", 2), [Valid, Unknown]);
+    assert_eq!(verdicts("remark", "y", 2), [Valid, Unknown]);
+    assert_eq!(verdicts("key", "y", 1), [Valid, Valid]);
+    assert_eq!(verdicts("key", "y", 2), [Invalid, Invalid]);
 }

@@ -47,7 +47,8 @@ impl History {
     }
 
     /// Ops that keep the doubts, the open questions and [`History::unread`] in a copy, whatever its format.
-    pub(in crate::history) fn marks(&self) -> Option<History> {
+    /// `omitted` names a part that the copy lacks.
+    pub(in crate::history) fn marks(&self, omitted: Option<&String>) -> Option<History> {
         let doubts = self.doubts.iter().map(|it| json!(it));
         let doubts = doubts
             .chain(
@@ -59,6 +60,7 @@ impl History {
         let marks = self
             .unread
             .iter()
+            .chain(omitted)
             .map(|it| (UNREAD, json!(it)))
             .chain(doubts);
         let last = self.len().checked_sub(1).map(|row| self.op(row));

@@ -5,8 +5,9 @@ use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
 use super::reader::Format;
-use crate::history::History;
 use crate::history::formats::{blocks, edn, jsonl};
+use crate::history::mapping::{is_explained, is_named_like_a_key};
+use crate::history::{History, Process, Type};
 
 /// Writes a history to a file, one part after another.
 pub struct Writer {
@@ -103,8 +104,32 @@ fn write_part(
             ));
         }
     }
-    if let Some(mark) = part.marks() {
+    // Blocks have no room for unknown fields.
+    let lost = (format == Format::Blocks).then(|| field_that_may_matter(part));
+    let lost = lost
+        .flatten()
+        .map(|field| format!("the original's field {field:?}, which this copy lacks,"));
+    if let Some(mark) = part.marks(lost.as_ref()) {
         write_part(&mark, &mut output, format, false)?;
     }
     output.flush()
+}
+
+/// An unknown field without which a copy might get another verdict. Beside Jepsen's `type`, that is one that
+/// looks like the key of a history without keys.
+fn field_that_may_matter(history: &History) -> Option<&str> {
+    let mut fields = history.ignored_fields();
+    if history.origin().is_free_form {
+        return fields.find(|it| !is_explained(it));
+    }
+    let varies = |field: &str| {
+        let rows = history.rows().zip(history.ignored_column(field));
+        let mut values = rows
+            .filter(|(op, _)| op.type_ == Type::Invoke && op.process != Process::Nemesis)
+            .map(|it| it.1);
+        let first = values.next();
+        values.any(|it| Some(it) != first)
+    };
+    let lacks_keys = || history.key_column().iter().all(|key| key.is_null());
+    fields.find(|it| is_named_like_a_key(it) && lacks_keys() && varies(it))
 }

@@ -506,7 +506,7 @@ mod tests {
                         )
                     })
                     .collect();
-                let marks = history.marks().map(|it| it.ops().collect::<Vec<_>>());
+                let marks = history.marks(None).map(|it| it.ops().collect::<Vec<_>>());
                 Ok::<_, String>((
                     rows,
                     marks,

@@ -51,7 +51,7 @@ pub(crate) use odd_answers::{odd_answers, odd_answers_besides, odd_conditions};
 pub use statements::Mapping;
 pub(super) use statements::Mode;
 use suspects::Completion;
-pub(crate) use suspects::is_explained;
+pub(crate) use suspects::{is_explained, is_named_like_a_key};
 
 /// What the ops of one operation have in common.
 #[derive(Clone, Copy)]

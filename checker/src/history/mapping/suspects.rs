@@ -379,6 +379,12 @@ pub(crate) fn is_explained(field: &str) -> bool {
         || Role::usual(field).is_some_and(Role::is_time)
 }
 
+pub(crate) fn is_named_like_a_key(field: &str) -> bool {
+    const WORDS: &str = "key account register reg object obj resource variable var item row doc document entity \
+        path file lock mutex queue topic stream slot cell counter bucket table partition shard";
+    clock::has_word(field, WORDS)
+}
+
 /// Adds the questions about unknown fields to a history. Returns their rows and their numbers.
 pub(super) fn ask(history: &mut History, completions: &[Completion]) -> Vec<(u32, u32)> {
     let mut open = Vec::new();
