@@ -92,3 +92,26 @@ fn a_voter_whose_files_are_deleted_while_it_runs_is_not_counted() {
         lab.ordeal(line).exits(0);
     }
 }
+
+#[test]
+fn a_learner_that_has_received_nothing_is_not_promoted() {
+    let Some(lab) = Lab::deployed("unfed", 4) else {
+        return;
+    };
+    let firewall = |action| {
+        let rule = format!("iptables {action} INPUT -p tcp --dport 7100 -j DROP");
+        assert!(lab.exec_ok("n4", &["sh", "-c", &rule]));
+    };
+    firewall("--append");
+    lab.ordeal("cluster deploy n4 --join").exits(0);
+    lab.ordeal("members add-learner n4").exits(0);
+    let promotion = lab.ordeal("members promote n4 --within 1s").attempt();
+    assert_ne!(promotion.code, Some(0), "{}", promotion.text());
+    assert_contains(&promotion.stderr, &["catching up"]);
+    let voters = || lab.json("members list")["configuration"]["voters"].to_string();
+    assert_eq!(voters(), "[1,2,3]");
+
+    firewall("--delete");
+    lab.ordeal("members promote n4").exits(0);
+    assert_eq!(voters(), "[1,2,3,4]");
+}

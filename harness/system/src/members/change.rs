@@ -109,10 +109,13 @@ impl Members {
         }
         let deadline = Instant::now() + within;
         loop {
-            let lag = self.observe().await.lags.remove(node);
+            let mut now = self.observe().await;
+            let lag = now.lags.remove(node);
+            // In a short log, even a node that has received nothing is close to the end.
+            let has_nothing = now.uninformed.contains(node);
             if let Some(lag) = lag {
                 progress(lag);
-                if lag <= CAUGHT_UP_LAG_MAX {
+                if lag <= CAUGHT_UP_LAG_MAX && !has_nothing {
                     return Ok(());
                 }
             }
