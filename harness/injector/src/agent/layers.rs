@@ -117,7 +117,14 @@ impl Request for StartInjector {
                 .collect();
             if let (Some(port), [_, ..]) = (self.setup.relay_port, &peers[..]) {
                 paths::append(&redirection_mark(version), "")?;
-                Table::new(version, "nat").apply(&redirection(RELAY_CHAIN, port, &peers))?;
+                let table = Table::new(version, "nat");
+                if let Err(error) = table.apply(&redirection(RELAY_CHAIN, port, &peers)) {
+                    if !table.is_usable() {
+                        // There is nothing to remove, and no way to verify that later.
+                        paths::remove(&redirection_mark(version))?;
+                    }
+                    return Err(error);
+                }
             }
         }
         Ok(())
@@ -229,11 +236,7 @@ pub(super) fn stop() -> Result<()> {
         .into_iter()
         .filter(|it| redirection_mark(*it).exists())
     {
-        let table = Table::new(version, "nat");
-        // A table that cannot be listed has not taken the rules either.
-        if let Ok(rules) = table.list() {
-            table.remove_chains(&rules, &[RELAY_CHAIN])?;
-        }
+        Table::new(version, "nat").remove_chains(&["OUTPUT"], &[RELAY_CHAIN])?;
     }
     paths::matching(&volatile("daemons"), "", ".launcher")?
         .iter()

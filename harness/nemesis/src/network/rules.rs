@@ -7,6 +7,7 @@
 use std::net::IpAddr;
 
 use ordeal_injector::agent::IpVersion;
+use ordeal_injector::agent::faults::FORWARDED;
 
 use super::ports::ForeignPorts;
 
@@ -47,9 +48,7 @@ impl Rules<'_> {
         let side = if let Verdict::Drop(share) = self.verdict {
             lines.push(format!("-I INPUT 1 -j {chain}"));
             if self.is_forwarding {
-                // Packets that the host only routes are not for this host.
-                let translated = "-m conntrack --ctstate SNAT,DNAT";
-                lines.push(format!("-I FORWARD 1 {translated} -j {chain}"));
+                lines.push(format!("-I {FORWARDED} -j {chain}"));
             }
             if share < 1.0 {
                 chance = format!(" -m statistic --mode random --probability {share:.6}");

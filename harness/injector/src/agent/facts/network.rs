@@ -70,7 +70,7 @@ impl Request for SurveyAddresses {
         Ok(HostAddresses {
             all,
             forwards: forwards.collect(),
-            lacks_ip6tables: has_ipv6 && Table::new(IpVersion::V6, "filter").list().is_err(),
+            lacks_ip6tables: has_ipv6 && !Table::new(IpVersion::V6, "filter").is_usable(),
         })
     }
 }

@@ -120,10 +120,10 @@ impl Request for FindFirewall {
     const EFFECT: Effect = Effect::None;
 
     fn apply(self, _: &Exchange) -> Result<Option<Firewall>> {
-        let rules: String = IpVersion::BOTH
-            .iter()
-            .flat_map(|it| Table::new(*it, "filter").list())
-            .collect();
+        let lists = IpVersion::BOTH.map(|it| Table::new(it, "filter").list());
+        // iptables cannot list a table with a rule that `nft` wrote.
+        let is_input_listed = lists[0].is_ok();
+        let rules: String = lists.into_iter().flatten().collect();
         Ok(
             if rules
                 .lines()
@@ -135,7 +135,7 @@ impl Request for FindFirewall {
             } else if tools::run(&["firewall-cmd", "--state"]).is_ok() {
                 Some(Firewall::Firewalld)
             } else if let Some(chain) =
-                dropping_chain(&tools::run(&["nft", "list", "ruleset"]).unwrap_or_default())
+                dropping_chain(&tools::run(&["nft", "list", "ruleset"]).unwrap_or_default(), is_input_listed)
             {
                 Some(Firewall::Nftables(chain))
             } else {
@@ -148,14 +148,14 @@ impl Request for FindFirewall {
     }
 }
 
-/// The first chain for incoming packets that may drop some, and is not that of iptables.
-fn dropping_chain(ruleset: &str) -> Option<String> {
+/// The first chain for incoming packets that may drop some, and that iptables has not listed.
+fn dropping_chain(ruleset: &str, is_input_listed: bool) -> Option<String> {
     let (mut table, mut chain, mut is_input) = (String::new(), "", false);
     for line in ruleset.lines() {
         match line.split_whitespace().collect::<Vec<_>>()[..] {
             ["table", family, name, ..] => table = format!("{family} {name}"),
             ["chain", name, ..] => (chain, is_input) = (name, false),
-            _ => is_input |= line.contains("hook input") && chain != "INPUT",
+            _ => is_input |= line.contains("hook input") && !(is_input_listed && chain == "INPUT"),
         }
         if is_input
             && ["drop", "reject", "jump", "goto"]
@@ -177,9 +177,10 @@ mod tests {
                 "table inet filter {{\n chain {chain} {{\n  type filter hook input priority 0; policy drop;\n }}\n}}\n"
             )
         };
-        assert_eq!(super::dropping_chain(&table("INPUT")), None);
+        assert_eq!(super::dropping_chain(&table("INPUT"), true), None);
+        assert!(super::dropping_chain(&table("INPUT"), false).is_some());
         assert_eq!(
-            super::dropping_chain(&(table("INPUT") + &table("input"))).unwrap(),
+            super::dropping_chain(&(table("INPUT") + &table("input")), true).unwrap(),
             "inet filter input"
         );
     }

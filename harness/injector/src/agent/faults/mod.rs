@@ -24,7 +24,7 @@ use serde::{Deserialize, Serialize};
 pub use damage::{DamagedFiles, FileChoice, FileDamage};
 pub use disk::PowerLoss;
 pub use healing::{Heal, HealAll};
-pub use network::{Chains, NetworkChange, NetworkTrial, ShapingDevices, has_netem};
+pub use network::{Chains, FORWARDED, NetworkChange, NetworkTrial, ShapingDevices, has_netem};
 pub use reboot::{AskBoot, BeginReboot, CheckReboot, DescribeDisks, RestoreState, SaveState};
 pub use watchdog::{Heartbeat, Unwatch, Watch};
 

@@ -17,13 +17,16 @@ use serde::{Deserialize, Serialize};
 use super::undo::{UndoLog, UndoStep};
 use super::{Counters, load};
 use crate::agent::daemons::Pidfile;
-use crate::agent::host::iptables::{self, IpVersion, Table};
+use crate::agent::host::iptables::{IpVersion, RemovedChains, Table};
 use crate::agent::host::{paths, poll, tools};
 use crate::agent::{Effect, Exchange, Request};
 use crate::agent::{logs, unsupported};
 
 /// The packets that netem holds back. With its default of 1,000, a delay becomes loss.
 const NETEM_PACKETS_MAX: &str = "1000000";
+
+/// The rule that sends a fault the packets for a host's containers. Packets that the host only routes are not for it.
+pub const FORWARDED: &str = "FORWARD -m conntrack --ctstate SNAT,DNAT";
 
 /// The commands of `iptables-restore` that create a fault's chains.
 pub type Chains = Vec<(IpVersion, Vec<String>)>;
@@ -48,18 +51,19 @@ pub enum NetworkChange {
 /// Where a fault's chains are.
 pub(super) struct Hook {
     table: &'static str,
-    chain: &'static str,
+    /// See [`Table::remove_chains`].
+    jumps: &'static [&'static str],
     undo: fn(IpVersion) -> UndoStep,
 }
 
 pub(super) const INCOMING: Hook = Hook {
     table: "filter",
-    chain: "INPUT",
+    jumps: &["INPUT", FORWARDED],
     undo: UndoStep::Chain,
 };
 pub(super) const OUTGOING: Hook = Hook {
     table: "mangle",
-    chain: "POSTROUTING",
+    jumps: &["POSTROUTING"],
     undo: UndoStep::Outgoing,
 };
 
@@ -94,31 +98,40 @@ impl Hook {
             Table::new(version, self.table),
             format!("ORDEAL-{}", log.id),
         );
-        let listed = table.take_chains(self.chain, [&chain, &format!("{chain}-X")])?;
-        self.count(&listed, &chain, counters)
+        let removed = table.remove_chains(self.jumps, &[&chain, &format!("{chain}-X")])?;
+        count(&removed, counters)
     }
 
-    fn count(&self, listed: &str, chain: &str, counters: &mut Counters) -> Result<()> {
-        counters.was_absent |= !iptables::jumps(listed, chain).contains(&self.chain);
-        let (affected, acting) = (counters.affected.get_or_insert(0), format!("-A {chain}-X "));
-        for rule in listed
-            .lines()
-            .filter(|it| it.starts_with(&acting) && !it.contains("--icmpv6-type "))
-        {
-            let packets = rule
-                .split(' ')
-                .skip_while(|it| *it != "-c")
-                .nth(1)
-                .and_then(|it| it.parse::<u64>().ok());
-            let sum = if rule.contains(" -p ") {
-                &mut counters.unrelated
-            } else {
-                &mut *affected
-            };
-            *sum += packets.with_context(|| format!("the rule `{rule}` has no counter"))?;
-        }
+    fn remove_trial(&self, log: &UndoLog, chains: &Chains) -> Result<()> {
+        let mut counters = Counters::default();
+        let removals: Vec<Result<()>> = chains.iter().map(|it| self.remove(log, it.0, &mut counters)).collect();
+        removals.into_iter().collect::<Result<()>>()?;
+        ensure!(
+            !counters.was_absent,
+            "iptables does not keep the rules that it has accepted"
+        );
         Ok(())
     }
+}
+
+fn count(removed: &RemovedChains, counters: &mut Counters) -> Result<()> {
+    counters.was_absent |= !removed.was_hooked;
+    let affected = counters.affected.get_or_insert(0);
+    let rules = removed.rules.lines();
+    for rule in rules.filter(|it| it.starts_with("-A ") && !it.contains("--icmpv6-type ")) {
+        let packets = rule
+            .split(' ')
+            .skip_while(|it| *it != "-c")
+            .nth(1)
+            .and_then(|it| it.parse::<u64>().ok());
+        let sum = if rule.contains(" -p ") {
+            &mut counters.unrelated
+        } else {
+            &mut *affected
+        };
+        *sum += packets.with_context(|| format!("the rule `{rule}` has no counter"))?;
+    }
+    Ok(())
 }
 
 /// No name of a device has a space.
@@ -259,11 +272,13 @@ fn start_engine(log: &UndoLog, arguments: &str) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn stop_engine(engine: &Pidfile, counters: &mut Counters) -> Result<()> {
-    // Release 0.1 sends packets to the engine through this chain.
-    for table in IpVersion::BOTH.map(|it| Table::new(it, "filter")) {
-        if let Ok(listed) = table.list() {
-            table.remove_chains(&listed, &["ORDEAL-OUT"])?;
+pub(super) fn stop_engine(log: &UndoLog, engine: &Pidfile, counters: &mut Counters) -> Result<()> {
+    // Release 0.1 sends packets to the engine through this chain, and records no step for it.
+    let mut steps = log.steps()?.into_iter();
+    if !steps.any(|it| matches!(it, Ok(UndoStep::Outgoing(_)))) {
+        let tables = IpVersion::BOTH.map(|it| Table::new(it, "filter"));
+        for table in tables.into_iter().filter(|it| it.is_usable()) {
+            table.remove_chains(&["OUTPUT"], &["ORDEAL-OUT"])?;
         }
     }
     counters.was_absent |= engine.running().is_none();
@@ -348,7 +363,8 @@ impl Request for ShapingDevices {
     }
 }
 
-/// Installs rules that touch no packet, and removes them at once. It does so in an empty network, if the host allows that.
+/// Installs rules that touch no packet in the host's tables, and removes them at once. It shapes a device only in an empty
+/// network, if the host allows one.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct NetworkTrial {
     pub id: String,
@@ -362,7 +378,16 @@ impl Request for NetworkTrial {
     const EFFECT: Effect = Effect::Once;
 
     fn apply(self, _: &Exchange) -> Result<()> {
-        self.run_isolated().unwrap_or_else(|| self.run())
+        let Some(NetworkChange::Netem { chains, .. }) = &self.change else {
+            return self.run();
+        };
+        let Some(shaping) = self.run_isolated() else {
+            return self.run();
+        };
+        shaping?;
+        let log = UndoLog::of_trial(&self.id);
+        let added = OUTGOING.add(&log, chains);
+        added.and(OUTGOING.remove_trial(&log, chains))
     }
 }
 
@@ -388,25 +413,19 @@ impl NetworkTrial {
         let Some(change) = &self.change else {
             let table = Table::new(IpVersion::V4, "nat");
             table.apply(&self.rules())?;
-            return table.remove_chains(&table.list()?, &[&format!("ORDEAL-{}", self.id)]);
+            let chain = format!("ORDEAL-{}", self.id);
+            return table.remove_chains(&["OUTPUT"], &[&chain]).map(drop);
         };
-        let (log, mut counters) = (UndoLog::of_trial(&self.id), Counters::default());
-        let mut results = vec![change.install(&log)];
-        results.extend(
-            change
-                .chains()
-                .iter()
-                .map(|it| change.hook().remove(&log, it.0, &mut counters)),
-        );
+        let log = UndoLog::of_trial(&self.id);
+        let mut results = vec![
+            change.install(&log),
+            change.hook().remove_trial(&log, change.chains()),
+        ];
         if let NetworkChange::Netem { devices, .. } = change {
-            results.extend(devices.iter().map(|it| remove_netem(it, &mut counters)));
+            let remove = |device: &String| remove_netem(device, &mut Counters::default());
+            results.extend(devices.iter().map(remove));
         }
-        results.into_iter().collect::<Result<()>>()?;
-        ensure!(
-            !counters.was_absent,
-            "iptables does not list the rules that it has accepted"
-        );
-        Ok(())
+        results.into_iter().collect()
     }
 }
 
@@ -417,14 +436,13 @@ mod tests {
     #[test]
     fn only_the_last_rule_counts_packets_of_the_system() {
         let acting = "-A T-X -p ipv6-icmp --icmpv6-type 135 -c 9 1 -j RETURN\n-A T-X -p tcp -c 2 1 -j DROP\n-A T-X -j DROP -c 5 1\n";
-        for (hook, was_absent) in [
-            ("-A INPUT -c 0 0 -j T\n", false),
-            ("-A FORWARD -j T\n", true),
-        ] {
+        for was_absent in [false, true] {
             let mut counters = Counters::default();
-            INCOMING
-                .count(&[hook, acting].concat(), "T", &mut counters)
-                .unwrap();
+            let removed = RemovedChains {
+                was_hooked: !was_absent,
+                rules: format!("-N T-X\n{acting}"),
+            };
+            count(&removed, &mut counters).unwrap();
             assert_eq!(
                 counters,
                 Counters {

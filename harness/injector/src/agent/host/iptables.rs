@@ -1,8 +1,12 @@
 //! Reads and changes a table of iptables.
+//!
+//! If `nft` has written a rule into a table, iptables can still change the table, but cannot list it. So removing a chain
+//! never depends on a list of the table. The proof of a removal is that the kernel deletes the chain, which it refuses while
+//! a rule jumps to it.
 
 use std::net::IpAddr;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
 use super::tools;
@@ -25,27 +29,40 @@ impl IpVersion {
     }
 }
 
+/// The state of some chains just before they were removed.
+pub(crate) struct RemovedChains {
+    /// True if the table's own chain jumped to the first one.
+    pub(crate) was_hooked: bool,
+    /// The rules of the last one with their counters, as commands.
+    pub(crate) rules: String,
+}
+
 #[derive(Clone, Copy)]
 pub(crate) struct Table {
-    program: &'static str,
+    version: IpVersion,
     name: &'static str,
 }
 
 impl Table {
     pub(crate) fn new(version: IpVersion, name: &'static str) -> Self {
-        Self {
-            program: if version == IpVersion::V4 {
-                "iptables"
-            } else {
-                "ip6tables"
-            },
-            name,
+        Self { version, name }
+    }
+
+    fn program(self) -> &'static str {
+        match self.version {
+            IpVersion::V4 => "iptables",
+            IpVersion::V6 => "ip6tables",
         }
     }
 
-    /// All rules with their counters, as commands.
+    /// All rules, as commands.
     pub(crate) fn list(self) -> Result<String> {
-        tools::run_urgently(&[self.program, "-w", "10", "-t", self.name, "-v", "-S"], "")
+        tools::run_urgently(&[self.program(), "-w", "10", "-t", self.name, "-S"], "")
+    }
+
+    /// True if the host has the program and the table.
+    pub(crate) fn is_usable(self) -> bool {
+        self.list().is_ok() || self.rules_of("ORDEAL-NONE").is_ok()
     }
 
     /// Runs commands in one transaction.
@@ -54,71 +71,124 @@ impl Table {
     }
 
     fn restore(self, commands: &str) -> Result<String> {
-        let program = format!("{}-restore", self.program);
+        let program = format!("{}-restore", self.program());
         let input = format!("*{}\n{commands}\nCOMMIT\n", self.name);
         tools::run_urgently(&[&program, "-w", "10", "--noflush"], &input)
     }
 
-    /// Removes two chains, and returns the [list](Self::list) from before that. It takes one call if only `hook` jumps to them.
-    pub(crate) fn take_chains(self, hook: &str, [first, second]: [&str; 2]) -> Result<String> {
-        let usual = format!(
-            "-S -v\n-D {hook} -j {first}\n-F {first}\n-X {first}\n-F {second}\n-X {second}"
-        );
-        self.restore(&usual).or_else(|_| {
-            let listed = self.list()?;
-            self.remove_chains(&listed, &[first, second])?;
-            Ok(listed)
+    /// The rules of one of our chains. A chain counts as absent, and so as empty, only if it can be created.
+    fn rules_of(self, chain: &str) -> Result<String> {
+        self.restore(&format!("-S {chain} -v")).or_else(|error| {
+            self.restore(&format!("-N {chain}\n-X {chain}"))
+                .map_err(|_| error)
         })
     }
 
-    /// Removes those of the chains that are [`listed`](Self::list), and the jumps to the first one.
-    pub(crate) fn remove_chains(self, listed: &str, chains: &[&str]) -> Result<()> {
-        let commands = removal(listed, chains);
-        if commands.is_empty() {
-            Ok(())
-        } else {
-            self.apply(&commands)
+    /// Removes our chains, and all jumps to the first one. They need not exist.
+    ///
+    /// `hooks` has the rules that may jump to it, without their targets. The first is a chain's name, such as `INPUT`.
+    pub(crate) fn remove_chains(self, hooks: &[&str], chains: &[&str]) -> Result<RemovedChains> {
+        let (first, last) = (chains[0], chains[chains.len() - 1]);
+        let flushing = commands(chains, |chain| format!("-F {chain}"));
+        let deleting = commands(chains, |chain| format!("-X {chain}"));
+        // If the chains are as they were installed, one transaction is enough.
+        for count in 1..=hooks.len() {
+            let unhooking = commands(&hooks[..count], |hook| format!("-D {hook} -j {first}"));
+            let all = format!("-S {last} -v\n{unhooking}\n{flushing}\n{deleting}");
+            if let Ok(rules) = self.restore(&all) {
+                return Ok(RemovedChains {
+                    was_hooked: true,
+                    rules,
+                });
+            }
         }
+        self.remove_step_by_step(hooks, chains).with_context(|| {
+            format!(
+                "cannot remove the chain {first} from the table {} of {}, so it may be left",
+                self.name,
+                self.program()
+            )
+        })
+    }
+
+    fn remove_step_by_step(self, hooks: &[&str], chains: &[&str]) -> Result<RemovedChains> {
+        let (first, last) = (chains[0], chains[chains.len() - 1]);
+        let rules = self.rules_of(last)?;
+        // A declaration creates a chain or empties it. So the fault ends here, even if a jump stays.
+        self.restore(&commands(chains, |chain| format!(":{chain} - [0:0]")))?;
+        // A jump that is absent and one that cannot be deleted fail alike. Deleting the chains tells them apart.
+        let unhook = |hook: &&str| self.restore(&format!("-D {hook} -j {first}")).is_ok();
+        let unhooked: Vec<bool> = hooks.iter().map(unhook).collect();
+        let mut was_hooked = unhooked[0];
+        let deleting = commands(chains, |chain| format!("-X {chain}"));
+        if self.restore(&deleting).is_err() {
+            was_hooked |= self.remove_jumps(first)?.iter().any(|it| it == hooks[0]);
+            self.restore(&deleting)?;
+        }
+        Ok(RemovedChains { was_hooked, rules })
+    }
+
+    /// Finds the jumps to a chain, and removes them. Returns the chains that had one.
+    fn remove_jumps(self, chain: &str) -> Result<Vec<String>> {
+        match self.list() {
+            Ok(listed) => {
+                let jumps = jumps(&listed, chain);
+                self.restore(&commands(&jumps, |rule| format!("-D {rule} -j {chain}")))?;
+                let sources = jumps.iter().filter_map(|rule| rule.split(' ').next());
+                Ok(sources.map(str::to_owned).collect())
+            }
+            // iptables cannot delete a rule that comes after one of `nft`.
+            Err(_) if tools::is_installed("nft") => self.remove_jumps_with_nft(chain),
+            Err(error) => Err(error.context("its rules are gone, but a jump to it needs `nft`")),
+        }
+    }
+
+    fn remove_jumps_with_nft(self, chain: &str) -> Result<Vec<String>> {
+        let family = match self.version {
+            IpVersion::V4 => "ip",
+            IpVersion::V6 => "ip6",
+        };
+        let listed = tools::run(&["nft", "--handle", "list", "table", family, self.name])?;
+        let mut sources = Vec::new();
+        for (source, handle) in jump_handles(&listed, chain) {
+            tools::run(&[
+                "nft", "delete", "rule", family, self.name, source, "handle", handle,
+            ])?;
+            sources.push(source.to_owned());
+        }
+        Ok(sources)
     }
 }
 
-/// The rules that jump to a chain, without `-A`, the target and the counters.
-pub(crate) fn jumps<'a>(listed: &'a str, chain: &str) -> Vec<&'a str> {
-    let jumps = listed.lines().filter_map(|line| {
-        let (rule, target) = line.strip_prefix("-A ")?.rsplit_once(" -j ")?;
-        // The counters stand before or after the target.
-        rule.split(" -c ")
-            .next()
-            .filter(|_| target.split(' ').next() == Some(chain))
-    });
-    jumps.collect()
+fn commands(subjects: &[&str], command: impl Fn(&str) -> String) -> String {
+    let lines: Vec<String> = subjects.iter().map(|it| command(it)).collect();
+    lines.join("\n")
 }
 
-fn removal(listed: &str, chains: &[&str]) -> Vec<String> {
-    let jumps = jumps(listed, chains[0])
-        .into_iter()
-        .map(|rule| format!("-D {rule} -j {}", chains[0]));
-    let present = chains.iter().filter(|chain| {
-        listed
-            .lines()
-            .any(|it| it.strip_prefix("-N ") == Some(chain))
-    });
-    jumps
-        .chain(present.flat_map(|chain| [format!("-F {chain}"), format!("-X {chain}")]))
-        .collect()
+/// The rules that jump to a chain, without `-A` and the target.
+fn jumps<'a>(listed: &'a str, chain: &str) -> Vec<&'a str> {
+    let rules = listed
+        .lines()
+        .filter_map(|line| line.strip_prefix("-A ")?.rsplit_once(" -j "));
+    let jumps = rules.filter(|(_, target)| *target == chain);
+    jumps.map(|(rule, _)| rule).collect()
+}
+
+/// The chain and the handle of each rule that jumps to a chain, in the output of `nft --handle list`.
+fn jump_handles<'a>(listed: &'a str, chain: &str) -> Vec<(&'a str, &'a str)> {
+    let mut source = "";
+    let mut found = Vec::new();
+    for line in listed.lines() {
+        match line.split_whitespace().collect::<Vec<_>>()[..] {
+            ["chain", name, ..] => source = name,
+            [.., "jump", target, "#", "handle", handle] if target == chain => {
+                found.push((source, handle));
+            }
+            _ => {}
+        }
+    }
+    found
 }
 
 #[cfg(test)]
-mod tests {
-    #[test]
-    fn only_the_named_chains_and_their_jumps_are_removed() {
-        let listed = "-N T-1\n-N T-10\n-A INPUT -c 3 90 -j T-1\n-A INPUT -j T-10 -c 0 0\n-A FORWARD -m conntrack --ctstate DNAT -j T-1 -c 0 0\n";
-        let expected = [
-            "-D INPUT -j T-1",
-            "-D FORWARD -m conntrack --ctstate DNAT -j T-1",
-            "-F T-1",
-            "-X T-1",
-        ];
-        assert_eq!(super::removal(listed, &["T-1", "T-1-X"]), expected);
-    }
-}
+mod tests;
