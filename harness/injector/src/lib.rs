@@ -202,6 +202,16 @@ pub struct Event {
     pub skip: u64,
 }
 
+/// An event that a trigger has counted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Matched {
+    /// `log`, `message`, `mid-write`, or a call such as `fsync`.
+    #[schemars(with = "String")]
+    pub source: Source,
+    /// The start of the log line, or the path of the call. Empty for a message.
+    pub subject: String,
+}
+
 /// A kind of event. The pattern is applied to the line, the message or the paths of the call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::thread::{sleep, spawn};
 use std::time::Duration;
 
-use crate::{Call, Event, Setup, Source, Trigger};
+use crate::{Event, Matched, Setup, Source, Trigger};
 use anyhow::{Context, Result};
 use parking_lot::{Condvar, Mutex};
 use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
@@ -22,7 +22,7 @@ use crate::processes;
 
 /// Longer lines are matched in pieces.
 const LINE_BYTES_MAX: usize = 64 << 10;
-/// The length of an event's description.
+/// The most characters that are kept of a log line or a path.
 const QUOTE_CHARS_MAX: usize = 200;
 /// How soon the reader of a silent log notices that its trigger was removed.
 const REMOVAL_INTERVAL: Duration = Duration::from_millis(200);
@@ -40,45 +40,34 @@ pub(crate) struct Triggers {
 struct Armed {
     /// The events that have yet to happen.
     awaited: VecDeque<Event>,
-    /// The log line that it has waited for, if calls are to follow it.
-    logged: Option<String>,
+    /// The log line that it has waited for, and its last event.
+    matched: Vec<Matched>,
     freezes: bool,
     holds_disk: bool,
-    /// The event that has fired it.
-    event: Option<String>,
+    has_fired: bool,
 }
 
 impl Armed {
-    /// Counts an event. Describes it if it was the last one.
-    fn count(&mut self, source: Source, subjects: impl Fn() -> Vec<String>) -> Option<String> {
-        let next = self.awaited.front_mut().filter(|it| it.source == source)?;
-        let subject = subjects().into_iter().find(|it| next.pattern.matches(it))?;
+    /// Counts an event. True if it was the last one.
+    fn count(&mut self, source: Source, subjects: impl Fn() -> Vec<String>) -> bool {
+        let Some(next) = self.awaited.front_mut().filter(|it| it.source == source) else {
+            return false;
+        };
+        let Some(subject) = subjects().into_iter().find(|it| next.pattern.matches(it)) else {
+            return false;
+        };
         match next.skip.checked_sub(1) {
             Some(skip) => next.skip = skip,
             None => _ = self.awaited.pop_front(),
         }
-        let event = describe(source, &subject);
-        if !self.awaited.is_empty() {
-            if source == Source::Log {
-                self.logged = Some(event);
-            }
-            return None;
+        let is_last = self.awaited.is_empty();
+        if is_last || source == Source::Log {
+            // A message is binary, and may be secret.
+            let quoted = subject.chars().filter(|_| source != Source::Message);
+            let subject = quoted.take(QUOTE_CHARS_MAX).collect();
+            self.matched.push(Matched { source, subject });
         }
-        Some(match &self.logged {
-            Some(logged) => format!("{logged}, and then {event}"),
-            None => event,
-        })
-    }
-}
-
-fn describe(source: Source, subject: &str) -> String {
-    let quote: String = subject.chars().take(QUOTE_CHARS_MAX).collect();
-    match source {
-        Source::Log => format!("logged {quote:?}"),
-        Source::Message => "had a matching message in transit".into(),
-        Source::MidWrite => format!("was in the middle of a write to {quote:?}"),
-        Source::Call(Call::Fsync) => format!("began to sync {quote:?}"),
-        Source::Call(_) => format!("began to {source} {quote:?}"),
+        is_last
     }
 }
 
@@ -107,10 +96,10 @@ impl Triggers {
             id.to_owned(),
             Armed {
                 awaited: [trigger.first].into_iter().chain(trigger.then).collect(),
-                logged: None,
+                matched: Vec::new(),
                 freezes: trigger.freeze,
                 holds_disk: false,
-                event: None,
+                has_fired: false,
             },
         );
         for log in logs {
@@ -124,7 +113,7 @@ impl Triggers {
     pub(crate) fn remove(&self, id: &str) -> Option<bool> {
         let removed = self.armed.lock().remove(id);
         self.changed.notify_all();
-        removed.map(|armed| armed.event.is_some())
+        removed.map(|armed| armed.has_fired)
     }
 
     pub(crate) fn contains(&self, id: &str) -> bool {
@@ -136,15 +125,17 @@ impl Triggers {
             .wait_while(&mut self.armed.lock(), |armed| armed.contains_key(id));
     }
 
-    /// Waits until a trigger fires, and describes the event. Empty after a timeout.
+    /// Waits until a trigger fires, and returns its [`Matched`] events as JSON. Empty after a timeout.
     pub(crate) fn wait(&self, id: &str, timeout: Duration) -> Result<String> {
         let mut armed = self.armed.lock();
-        let is_waiting = |armed: &mut BTreeMap<String, Armed>| {
-            armed.get(id).is_some_and(|it| it.event.is_none())
-        };
+        let is_waiting =
+            |armed: &mut BTreeMap<String, Armed>| armed.get(id).is_some_and(|it| !it.has_fired);
         self.changed.wait_while_for(&mut armed, is_waiting, timeout);
         let armed = armed.get(id).context("the trigger was removed")?;
-        Ok(armed.event.clone().unwrap_or_default())
+        if !armed.has_fired {
+            return Ok(String::new());
+        }
+        Ok(serde_json::to_string(&armed.matched)?)
     }
 
     /// Reports a call or a message. Returns the ID of a trigger that it has fired, and that holds it back.
@@ -155,20 +146,20 @@ impl Triggers {
     ) -> Option<String> {
         let mut holder = None;
         for (id, armed) in &mut *self.armed.lock() {
-            let Some(event) = armed.count(source, &subjects) else {
+            if !armed.count(source, &subjects) {
                 continue;
-            };
+            }
             holder = armed.freezes.then(|| id.clone()).or(holder);
             armed.holds_disk = armed.freezes && source.is_on_disk();
             if !armed.holds_disk {
-                self.fire(armed, event);
+                self.fire(armed);
                 continue;
             }
             let (triggers, id) = (Arc::clone(self), id.clone());
             spawn(move || {
                 sleep(HOLD_BEFORE_FREEZE);
                 if let Some(armed) = triggers.armed.lock().get_mut(&id) {
-                    triggers.fire(armed, event);
+                    triggers.fire(armed);
                 }
             });
         }
@@ -182,13 +173,13 @@ impl Triggers {
         holder.map(|(id, _)| id.clone())
     }
 
-    fn fire(&self, armed: &mut Armed, event: String) {
+    fn fire(&self, armed: &mut Armed) {
         if armed.freezes {
             for daemon in processes::daemons(&self.pidfile) {
                 processes::freeze(daemon);
             }
         }
-        armed.event = Some(event);
+        armed.has_fired = true;
         self.changed.notify_all();
     }
 
@@ -196,13 +187,11 @@ impl Triggers {
         loop {
             let line = log.next_line();
             let mut armed = self.armed.lock();
-            let Some(armed) = armed.get_mut(id).filter(|it| it.event.is_none()) else {
+            let Some(armed) = armed.get_mut(id).filter(|it| !it.has_fired) else {
                 return;
             };
-            if let Some(event) =
-                line.and_then(|line| armed.count(Source::Log, || vec![line.clone()]))
-            {
-                return self.fire(armed, event);
+            if line.is_some_and(|line| armed.count(Source::Log, || vec![line.clone()])) {
+                return self.fire(armed);
             }
         }
     }

@@ -312,7 +312,7 @@ fn a_trigger_holds_the_nth_call_after_another_and_a_fault_fails_only_one() {
         "cd data; put() { head -c 6000 /dev/zero | dd bs=6000 iflag=fullblock of=$1 2>/dev/null; }
         put 1.log; touch a; mv a b; put 2.log; put 3.log; touch done";
     let mut writer = Process(disk.shell(script).spawn().unwrap());
-    assert!(disk.ask(&["wait", "t", "100000"]).ends_with("3.log\""));
+    assert!(disk.ask(&["wait", "t", "100000"]).ends_with("3.log\"}]"));
     assert_eq!(
         rebuilt(&disk, None)[Path::new("3.log")]
             .as_ref()

@@ -155,7 +155,7 @@ fn a_trigger_holds_an_fsync_back_for_a_power_cut() {
     };
     disk.add_trigger("1", "fsync", "/b$", true);
     let syncing = daemon(&disk, "cd data; echo a >a; echo b >b; exec sync a b");
-    assert!(disk.ask(&["wait", "1", "120000"]).ends_with("/b\""));
+    assert!(disk.ask(&["wait", "1", "120000"]).ends_with("/b\"}]"));
     drop(syncing);
     disk.ask(&["cut-power", "lost", "1"]);
     assert_eq!(disk.run("cat data/a data/b"), "a");
@@ -196,7 +196,10 @@ fn a_new_log_line_freezes_the_daemon() {
         &disk,
         "printf 'other\\nterm' >>log; echo ' 7' >>log; exec sleep 600",
     );
-    assert_eq!(disk.ask(&["wait", "1", "120000"]), "logged \"term 7\"");
+    assert_eq!(
+        disk.ask(&["wait", "1", "120000"]),
+        r#"[{"source":"log","subject":"term 7"}]"#
+    );
     let stat = format!("/proc/{}/stat", logging.0.id());
     wait_until("it stops", || {
         fs::read_to_string(&stat).unwrap().contains(") T ")

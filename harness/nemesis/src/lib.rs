@@ -60,6 +60,7 @@ pub use network::network_trials;
 use network::{Network, netem};
 pub use notes::Loss;
 use notes::Notes;
+pub use ordeal_injector::{Call, Matched, Source};
 use plan::{Action, Plan};
 pub use recovery::{HealReport, heal_outstanding, heal_tag};
 pub use target::Target;
@@ -100,7 +101,10 @@ pub struct Installed {
     pub kind: &'static str,
     pub targets: Vec<String>,
     pub grudge: Grudge,
-    pub description: String,
+    /// What was done, such as `n1 killed`.
+    pub action: String,
+    /// What the hosts have reported about it.
+    pub remarks: Vec<String>,
     /// The fault with its random choices replaced by their results, to repeat it.
     pub settled: Fault,
     /// True if the fault has no lasting effect that could be healed.
@@ -304,7 +308,8 @@ impl Nemesis {
             settled,
             targets: plan.targets,
             grudge: plan.grudge,
-            description: notes.after(plan.description),
+            action: plan.description,
+            remarks: notes.texts,
             role: plan.role,
             losses: notes.losses,
         })

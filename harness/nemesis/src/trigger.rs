@@ -4,7 +4,7 @@
 
 use futures::future::select_all;
 use ordeal_injector::agent::faults::HostFault;
-use ordeal_injector::{Rule, Trigger};
+use ordeal_injector::{Matched, Rule, Trigger};
 use rand::Rng;
 
 use super::{Action, Nemesis, NemesisError, Plan, Target};
@@ -42,8 +42,8 @@ impl Nemesis {
         Ok(self.execute(&plan).await?.0)
     }
 
-    /// Waits until a trigger fires. Returns the node, and a description of the event.
-    pub async fn fired(&self, id: u64) -> Result<(String, String), NemesisError> {
+    /// Waits until a trigger fires. Returns the node, and the events that it has matched.
+    pub async fn fired(&self, id: u64) -> Result<(String, Vec<Matched>), NemesisError> {
         let waiting = self.hosts_of(id)?.into_iter().map(|host| {
             Box::pin(async move {
                 loop {

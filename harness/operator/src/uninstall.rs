@@ -73,7 +73,7 @@ async fn list(
             deleted: footprint.paths,
             restored: footprint.restored,
             packages: footprint.packages,
-            kept: footprint.kept,
+            kept: kept(&footprint.set_aside_elsewhere, footprint.kept),
             set_aside: footprint.set_aside,
             error: (!blocked.is_empty()).then(|| format!("cannot remove {blocked}")),
         })
@@ -100,7 +100,8 @@ async fn remove(
             Ok(done) => {
                 removal.deleted.retain(|path| done.paths.contains(path));
                 removal.restored = done.restored;
-                (removal.packages, removal.kept) = (done.packages, done.kept);
+                (removal.packages, removal.kept) =
+                    (done.packages, kept(&done.set_aside_elsewhere, done.kept));
             }
             Err(error) => removal.error = Some(format!("{error:#}")),
         }
@@ -108,4 +109,10 @@ async fn remove(
     });
     join_all(removing).await;
     Ok(())
+}
+
+/// All that stays on a host, each with its reason.
+fn kept(set_aside: &[String], others: Vec<String>) -> Vec<String> {
+    let set_aside = set_aside.iter().map(|it| format!("{it}: it was set aside"));
+    set_aside.chain(others).collect()
 }

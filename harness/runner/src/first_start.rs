@@ -99,7 +99,7 @@ pub(super) async fn boot(
         });
         Some(NOT_REPEATABLE)
     } else {
-        let is_in_init = failure.to_string().contains("repeating `init`");
+        let is_in_init = failure.is::<ordeal_system::InitFailed>();
         doubt(deployed, is_in_init, seen).await?
     };
     for problem in &mut problems {

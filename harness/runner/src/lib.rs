@@ -60,7 +60,7 @@ pub use trial::{TriedOperation, try_operations};
 
 use ordeal_store::RunFolder;
 use ordeal_store::record::RunRecord;
-use ordeal_store::verdict::{CRASHES, Figures, Property, RECOVERY, REPLICAS, Results};
+use ordeal_store::verdict::{Figures, Property, PropertyKind, REPLICAS, Results};
 
 use assertions::Inbox;
 use checks::{coverage, judge};
@@ -228,8 +228,8 @@ async fn check(
     if seen.why_unreliable().is_some() || !segments::exists(&path) {
         // What the nodes did wrong by themselves stands, even without working clients.
         observed.retain(|it| {
-            let is_of_first_start = !seen.has_been_ready && it.name == RECOVERY;
-            let has_exits = it.name == CRASHES && it.verdict == Verdict::Unknown;
+            let is_of_first_start = !seen.has_been_ready && it.kind == PropertyKind::Recovery;
+            let has_exits = it.kind == PropertyKind::Crashes && it.verdict == Verdict::Unknown;
             seen.disturbance.is_none()
                 && (is_of_first_start
                     || has_exits

@@ -393,10 +393,7 @@ impl Timeline {
             (Some(fault), _) if fault.restarts_daemon() => {
                 format!("in a restart by `{}`", fault.kind)
             }
-            (Some(fault), _) => format!(
-                "in the chore `{}`",
-                fault.description.split('`').nth(1).unwrap_or_default()
-            ),
+            (Some(fault), _) => format!("in the chore `{}`", fault.chore().unwrap_or_default()),
             (None, Some(op)) if op.type_ == Type::Invoke => {
                 format!("during {}", self.operation(op))
             }

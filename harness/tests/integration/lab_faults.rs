@@ -139,7 +139,7 @@ fn disk_faults_fill_the_disk_and_discard_unsynced_writes() {
         sh(&n1, files).await;
         match scene.attempt("power-cut: {on: n1}").await {
             Ok(cut) => {
-                assert_contains(&cut.description, &["are lost"]);
+                assert_contains(&cut.remarks.concat(), &["are lost"]);
                 assert_eq!(scene.state("n1").await, State::Stopped);
                 assert_eq!(sh(&n1, "cat /var/lib/idle/synced").await, "kept\n");
                 assert_eq!(
@@ -188,7 +188,7 @@ fn damage_changes_one_file_and_kills_the_daemon() {
         let cut = scene
             .install("damage: {files: /var/lib/idle/*, bytes: 300}")
             .await;
-        assert_contains(&cut.description, &["from 1000 to 700"]);
+        assert_contains(&cut.remarks.concat(), &["from 1000 to 700"]);
         assert_eq!(
             sh(&n1, "cd /var/lib/idle; stat -c %s old 'the log'").await,
             "1000\n700\n"
@@ -198,7 +198,7 @@ fn damage_changes_one_file_and_kills_the_daemon() {
         let flip = scene
             .install("damage: {files: /var/lib/idle/*, how: flip}")
             .await;
-        assert_contains(&flip.description, &["one bit"]);
+        assert_contains(&flip.remarks.concat(), &["one bit"]);
         assert_eq!(
             sh(&n1, "tr -d '\\0' <'/var/lib/idle/the log' | wc -c").await,
             "1\n"
@@ -216,7 +216,7 @@ fn damage_changes_one_file_and_kills_the_daemon() {
         ] {
             let fault = format!("damage: {{files: /var/lib/idle/*, which: {which}}}");
             let cut = scene.install(&fault).await;
-            assert_contains(&cut.description, &[file]);
+            assert_contains(&cut.remarks.concat(), &[file]);
             scene.heal(&cut).await;
         }
         sh(&n1, "ln -s /var/log /var/lib/idle/link").await;
@@ -274,7 +274,7 @@ fn a_fault_made_of_commands_is_verified_and_healed() {
             )
         };
         let installed = scene.install(&fault(r#"["touch", "/tmp/a b"]"#)).await;
-        assert_eq!(installed.description, "n1 mark");
+        assert_eq!(installed.action, "n1 mark");
         assert!(n1.run(["test", "-e", "/tmp/a b"]).await.is_ok());
         scene.heal(&installed).await;
         sh(&n1, "test ! -e '/tmp/a b'").await;

@@ -25,7 +25,7 @@ fn a_partition_cuts_only_its_own_links() {
     with_scene(Lab::of_root("cuts", 3), async |lab, scene| {
         let before = lab.rules("n1");
         let leader = scene.install("partition: leader").await;
-        assert_eq!(leader.description, "n1 n3 | n2");
+        assert_eq!(leader.action, "n1 n3 | n2");
         assert_eq!(scene.outstanding(), 1);
         assert!(is_cut(lab, "n1", "n2") && is_cut(lab, "n2", "n3"));
         assert!(reaches(lab, "n1", "n3") && reaches(lab, "control", "n2"));

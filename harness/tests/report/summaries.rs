@@ -94,6 +94,7 @@ fn every_violated_invariant_is_shown() {
         ("vote-lost", "n2 forgot"),
     ];
     let violations = violations.map(|(name, description)| Violation {
+        nodes: vec!["n2".into()],
         name,
         description: description.into(),
         time_ns: 6 * SECOND,

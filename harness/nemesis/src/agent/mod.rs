@@ -66,7 +66,10 @@ impl Agent<'_> {
     }
 
     /// Waits until a trigger fires on this host, and describes the event.
-    pub(super) async fn wait_for_trigger(&self, id: u64) -> Result<String, NemesisError> {
+    pub(super) async fn wait_for_trigger(
+        &self,
+        id: u64,
+    ) -> Result<Vec<ordeal_injector::Matched>, NemesisError> {
         loop {
             if let Some(event) = self
                 .session

@@ -55,3 +55,13 @@ impl FaultKind for Chore {
         })
     }
 }
+
+impl crate::Fault {
+    /// The name of its chore, if it is one.
+    pub fn chore_name(&self) -> Option<&str> {
+        match self {
+            Self::Chore(chore) => Some(&chore.name),
+            _ => None,
+        }
+    }
+}

@@ -137,3 +137,20 @@ impl FaultKind for Disk {
         })
     }
 }
+
+impl crate::Fault {
+    /// The calls to the disk that it delays or fails.
+    pub fn disturbed_calls(&self) -> Vec<Call> {
+        let Self::Disk(disk) = self else {
+            return Vec::new();
+        };
+        let mut calls = Vec::from_iter(disk.fail);
+        if disk.slow.is_some() {
+            calls.extend([Call::Read, Call::Write, Call::Fsync]);
+        }
+        calls.extend((disk.stall_fsync.is_some() || disk.lie).then_some(Call::Fsync));
+        calls.extend(disk.full.then_some(Call::Write));
+        calls.extend(disk.flip.map(|_| Call::Read));
+        calls
+    }
+}

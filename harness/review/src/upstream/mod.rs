@@ -26,9 +26,6 @@ use ordeal_system::{Services, System};
 use self::archive::Archive;
 use crate::report::{Report, Room, escape, many, notable_logs, paragraphs, plain};
 
-/// Begins the steps of a proof that quote a log.
-const LOGGED: &str = "log: ";
-
 struct Issue<'a> {
     report: &'a Report,
     setup: Setup,
@@ -158,7 +155,8 @@ impl Issue<'_> {
         let finding = match property.name.as_str() {
             REPLICAS => "replicas have different data",
             _ if self.failure.is_specific() => &title,
-            _ => finding.split(": ").next().unwrap_or_default(),
+            CRASHES => "a server crashes",
+            _ => &finding,
         };
         let promise = match promise_of_workload(&property.name, &property.report.model) {
             Some(promise) if self.failure.anomaly() == Some("resurrected") => {
@@ -264,11 +262,20 @@ impl Issue<'_> {
             .into_iter()
             .take(1)
         {
-            let (mut steps, mut kinds) = (paragraph.steps, BTreeSet::new());
-            let logged = steps.extract_if(.., |it| it.starts_with(LOGGED));
+            let (evidence, mut kinds) = (&self.property.evidence, BTreeSet::new());
+            let logged = evidence.iter().flat_map(|it| it.log.clone());
             // Lines that differ only in their numbers say the same.
-            let logged = logged.filter(|it| kinds.insert(it.replace(char::is_numeric, "")));
-            let logged: Vec<String> = logged.map(|it| it[LOGGED.len()..].into()).collect();
+            let logged: Vec<String> = logged
+                .filter(|it| kinds.insert(it.replace(char::is_numeric, "")))
+                .collect();
+            let steps = if logged.is_empty() {
+                paragraph.steps
+            } else {
+                evidence
+                    .iter()
+                    .flat_map(|it| it.sentences.clone())
+                    .collect()
+            };
             self.list("-", &paragraph.operations);
             self.list("1.", &steps);
             if !logged.is_empty() {

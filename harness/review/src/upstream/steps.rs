@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ordeal_nemesis::Fault;
-use ordeal_store::verdict::{CRASHES, FaultRecord, INVARIANTS};
+use ordeal_store::verdict::{Call, FaultRecord, PropertyKind};
 use ordeal_system::workload::Kind;
 
 use super::{Issue, activity};
@@ -74,25 +74,28 @@ const HELD_CALL: &str = "A fault that follows *began to* struck while that call 
 const STRACE: &str = "`strace` counts for each thread, and needs an absolute PATH. Leave out `-P` if the name changes \
     with each start. These are the CALLS:";
 
-/// Words in the description of a fault, and the system calls that they stand for.
-const CALLS: [(&str, &str); 6] = [
-    ("create", "open,openat,mkdir,mkdirat"),
-    ("write", "write,writev,pwrite64,pwritev"),
-    ("truncate", "truncate,ftruncate,fallocate"),
-    ("sync", "fsync,fdatasync"),
-    ("rename", "rename,renameat,renameat2"),
-    ("remove", "unlink,unlinkat,rmdir"),
-];
+/// The name of a call in the steps, and the system calls that it stands for.
+fn system_calls(call: Call) -> &'static str {
+    match call {
+        Call::Read => "read: read,readv,pread64,preadv",
+        Call::Write => "write: write,writev,pwrite64,pwritev",
+        Call::Fsync => "sync: fsync,fdatasync",
+        Call::Create => "create: open,openat,mkdir,mkdirat",
+        Call::Truncate => "truncate: truncate,ftruncate,fallocate",
+        Call::Rename => "rename: rename,renameat,renameat2",
+        Call::Remove => "remove: unlink,unlinkat,rmdir",
+    }
+}
 
-fn waited_for_call(fault: &FaultRecord) -> bool {
-    fault.description.contains(" began to ")
+fn held_call(fault: &FaultRecord) -> Option<Call> {
+    fault.trigger.as_ref()?.held_call()
 }
 
 impl<'a> Issue<'a> {
     /// When the failure was certain. None if it only showed at the end.
     pub(super) fn proven_ns(&self) -> Option<u64> {
         let property = self.property;
-        if property.name == CRASHES {
+        if property.kind == PropertyKind::Crashes {
             if let Some(time) = self
                 .failure
                 .error()
@@ -106,8 +109,9 @@ impl<'a> Issue<'a> {
                     .time_ns,
             );
         }
-        let has_moment =
-            !property.is_observed() || property.is_reported() || property.name == INVARIANTS;
+        let has_moment = !property.is_observed()
+            || property.is_reported()
+            || property.kind == PropertyKind::Invariants;
         property
             .violations()
             .first()?
@@ -174,7 +178,7 @@ impl<'a> Issue<'a> {
             {
                 let [install, heal] =
                     [install, heal].map(|it| self.system.portable_on(host, it.clone()));
-                let (step, node) = (escape(&fault.description), escape(node));
+                let (step, node) = (escape(&fault.description()), escape(node));
                 self.paragraph(&format!(
                     "The step *{step}* begins with this, in the folder of {node}:"
                 ));
@@ -219,20 +223,20 @@ impl<'a> Issue<'a> {
                 seconds(end.saturating_sub(start))
             ),
         };
-        let chore = fault.description.split('`').nth(1);
-        let what = match chore.filter(|_| fault.kind == "chore" && !fault.is_effective()) {
-            Some(chore) => format!("the chore `{chore}` began, and did not succeed"),
-            None if fault.kind == "partition" => format!("a partition, {}", fault.description),
-            None => fault.description.clone(),
+        let mut clauses = fault.clauses();
+        clauses[0] = match fault.chore().filter(|_| !fault.is_effective()) {
+            Some(chore) => format!("{when}: the chore `{chore}` began, and did not succeed"),
+            None if fault.kind == "partition" => format!("{when}: a partition, {}", clauses[0]),
+            None => format!("{when}: {}", clauses[0]),
         };
-        let text = format!("{when}: {}", clip(&what, 1500).replace('`', "\""));
-        let mut lines: Vec<String> = text.split("; ").map(|it| format!("{it}.")).collect();
+        let sentence = |clause: &String| format!("{}.", clip(clause, 1500).replace('`', "\""));
+        let mut lines: Vec<String> = clauses.iter().map(sentence).collect();
         let entry = fault.entry.and_then(|at| self.setup.faults.get(at));
         let options = entry.map(|it| &it[&fault.kind]);
         if options.is_some_and(|it| it == "leader" || it["on"] == "leader") {
             lines.push("Aim this at the server that leads at that time.".into());
         }
-        if waited_for_call(fault) && entry.is_some_and(|it| it["from"] == "start") {
+        if held_call(fault).is_some() && entry.is_some_and(|it| it["from"] == "start") {
             lines.push(
                 "Arm this before the first start of the server. Calls count from there.".into(),
             );
@@ -245,18 +249,15 @@ impl<'a> Issue<'a> {
         for (.., meaning) in MEANINGS.iter().filter(|it| kinds.contains(it.0)) {
             self.paragraph(meaning);
         }
-        if faults.iter().any(|it| waited_for_call(it)) {
+        let mut calls: BTreeSet<Call> = faults.iter().filter_map(|it| held_call(it)).collect();
+        if !calls.is_empty() {
             self.paragraph(HELD_CALL);
         }
-        let with_calls = faults
-            .iter()
-            .filter(|it| it.kind == "disk" || waited_for_call(it));
-        let described: String = with_calls.map(|it| &*it.description).collect();
-        let calls = CALLS.iter().filter(|it| described.contains(it.0));
-        let calls: Vec<String> = calls.map(|(word, it)| format!("{word}: {it}")).collect();
+        let planned = faults.iter().filter_map(|it| it.fault());
+        calls.extend(planned.flat_map(Fault::disturbed_calls));
         if !calls.is_empty() {
             self.paragraph(STRACE);
-            self.block(calls);
+            self.block(calls.into_iter().map(|it| system_calls(it).to_owned()));
         }
         let changes = faults.iter().filter(|it| it.kind == "membership");
         let mut targets = changes.flat_map(|it| &it.targets);
@@ -266,10 +267,7 @@ impl<'a> Issue<'a> {
             self.block(lines);
         }
         for (name, _) in self.system.definition.chores.clone() {
-            if faults
-                .iter()
-                .any(|it| it.description.contains(&format!("`{name}`")))
-            {
+            if faults.iter().any(|it| it.chore() == Some(&name)) {
                 self.paragraph(&format!("The chore {} is:", escape(&name)));
                 self.block(self.system.portable_chore(&name));
             }

@@ -7,8 +7,8 @@ use ordeal_checker::{Anomaly, Verdict};
 use ordeal_control::names;
 use ordeal_playbook::{ExpectedAssertions, Required};
 use ordeal_store::verdict::{
-    ASSERTIONS, AssertionKind, AssertionRecord, AssertionResult, Coverage, Evaluation, Property,
-    Sighting,
+    ASSERTIONS, AssertionKind, AssertionRecord, AssertionResult, Coverage, Evaluation, GoalKind,
+    Property, Sighting,
 };
 use ordeal_yaml::source::shortened;
 use serde_json::json;
@@ -174,7 +174,7 @@ impl Table {
                 let due: BTreeSet<&String> = due.collect();
                 if due.is_empty() {
                     let name = "assertions that must be reached".to_owned();
-                    return vec![Coverage::at_least(name, 1, 0, line)];
+                    return vec![Coverage::at_least(GoalKind::Assertion, name, 1, 0).at_line(line)];
                 }
                 due
             }
@@ -187,13 +187,13 @@ impl Table {
                 None if own.any(|it| it.first_false.is_some()) => "never true".to_owned(),
                 None => "not reached".to_owned(),
             };
-            Coverage {
-                name: format!("assertion {message:?}"),
-                wanted: json!("true once"),
-                got: json!(got),
-                met: first.is_some(),
-                line,
-            }
+            Coverage::new(
+                GoalKind::Assertion,
+                format!("assertion {message:?}"),
+                (json!("true once"), json!(got)),
+                first.is_some(),
+            )
+            .at_line(line)
         };
         required.into_iter().map(goal).collect()
     }

@@ -54,13 +54,14 @@ pub(crate) fn judge(
                     name,
                     description,
                     time_ns,
+                    nodes: Vec::new(),
                 }],
             );
         }
         if let Some((outage, cause)) = outage(&failed).zip(failed.iter().find_map(|it| it.1)) {
             doubt.get_or_insert(format!(
                 "{outage}; but `{}` may be the cause",
-                cause.description
+                cause.description()
             ));
         }
     }

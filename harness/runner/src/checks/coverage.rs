@@ -6,7 +6,7 @@ use std::time::Duration;
 use ordeal_control::names;
 use ordeal_nemesis::Fault;
 use ordeal_playbook::{Expect, Loaded};
-use ordeal_store::verdict::{Coverage, FaultRecord, INSTALLED, Outage, Outcomes, TurnOutcome};
+use ordeal_store::verdict::{Coverage, FaultRecord, GoalKind, Outage, Outcomes, TurnOutcome};
 use ordeal_yaml::source::Step;
 use ordeal_yaml::units::Span;
 use serde_json::json;
@@ -27,18 +27,14 @@ pub(crate) fn measure(plan: &Plan, counts: &Counts, faults: &[FaultRecord]) -> V
     let name = "operations that succeeded".into();
     let mut all = Vec::new();
     if !loaded.playbook.workloads.is_empty() {
-        all.push(Coverage::at_least(name, 1, total.ok, None));
+        all.push(Coverage::at_least(GoalKind::Successes, name, 1, total.ok));
     }
     for (name, period, goals) in goals_of_periods(expect) {
         for (f, wanted) in goals {
             let line = line(&["ok", name, f]);
             let what = format!("ok {f} {name} the faults");
-            all.push(Coverage::at_least(
-                what,
-                *wanted,
-                counts.ok(period, f),
-                line,
-            ));
+            let got = counts.ok(period, f);
+            all.push(Coverage::at_least(GoalKind::Successes, what, *wanted, got).at_line(line));
         }
     }
     for (kind, wanted) in &expect.faults {
@@ -47,13 +43,14 @@ pub(crate) fn measure(plan: &Plan, counts: &Counts, faults: &[FaultRecord]) -> V
             .filter(|it| it.is_effective() && it.kind == *kind);
         let line = line(&["faults", kind]);
         let (name, got) = (format!("{kind} installed"), installed.count() as u64);
-        all.push(Coverage::at_least(name, *wanted, got, line));
+        all.push(Coverage::at_least(GoalKind::FaultCount, name, *wanted, got).at_line(line));
     }
     if let Some(wanted) = expect.failovers {
         let leaderships = faults.iter().filter_map(|it| it.leadership.as_ref());
         let got = leaderships.filter(|it| it.moved).count() as u64;
         let name = "faults that moved the leadership".to_owned();
-        all.push(Coverage::at_least(name, wanted, got, line(&["failovers"])));
+        let goal = Coverage::at_least(GoalKind::Failovers, name, wanted, got);
+        all.push(goal.at_line(line(&["failovers"])));
     }
     if total.ok > 0 {
         all.extend(never_succeeded(loaded, counts));
@@ -62,13 +59,12 @@ pub(crate) fn measure(plan: &Plan, counts: &Counts, faults: &[FaultRecord]) -> V
     }
     // Such a response may hide corrupted data.
     if counts.unreadable > 0 {
-        all.push(Coverage {
-            name: "successful responses with an unreadable value".into(),
-            wanted: json!("none"),
-            got: json!(counts.unreadable),
-            met: false,
-            line: None,
-        });
+        all.push(Coverage::new(
+            GoalKind::ReadableValues,
+            "successful responses with an unreadable value".into(),
+            (json!("none"), json!(counts.unreadable)),
+            false,
+        ));
     }
     all.extend(never_installed(plan, faults));
     all.extend(missed_servers(faults));
@@ -94,13 +90,18 @@ pub(crate) fn measure(plan: &Plan, counts: &Counts, faults: &[FaultRecord]) -> V
         });
     }
     if let Some(wanted) = expect.client_restarts {
-        all.push(Coverage {
-            name: "client restarts".into(),
-            wanted: json!(format!("at most {wanted}")),
-            got: json!(counts.client_ends),
-            met: counts.client_ends <= wanted,
-            line: line(&["client_restarts"]),
-        });
+        all.push(
+            Coverage::new(
+                GoalKind::Limit,
+                "client restarts".into(),
+                (
+                    json!(format!("at most {wanted}")),
+                    json!(counts.client_ends),
+                ),
+                counts.client_ends <= wanted,
+            )
+            .at_line(line(&["client_restarts"])),
+        );
     }
     for (word, share) in &expect.errors {
         let count = match word.as_str() {
@@ -109,13 +110,18 @@ pub(crate) fn measure(plan: &Plan, counts: &Counts, faults: &[FaultRecord]) -> V
             _ => counts.errors.get(word).copied().unwrap_or(0),
         };
         let got = count as f64 / total.total().max(1) as f64;
-        all.push(Coverage {
-            name: format!("share of `{word}`"),
-            wanted: json!(format!("at most {share}")),
-            got: json!(format!("{:.2}%", got * 100.0)),
-            met: got <= share.0,
-            line: line(&["errors", word]),
-        });
+        all.push(
+            Coverage::new(
+                GoalKind::Limit,
+                format!("share of `{word}`"),
+                (
+                    json!(format!("at most {share}")),
+                    json!(format!("{:.2}%", got * 100.0)),
+                ),
+                got <= share.0,
+            )
+            .at_line(line(&["errors", word])),
+        );
     }
     all
 }
@@ -158,7 +164,7 @@ fn nothing_to_lose(counts: &Counts, faults: &[FaultRecord]) -> Option<Coverage> 
         .first_write_ns
         .is_none_or(|first_ns| first_ns > last_ns);
     let name = "ok writes before the last fault".to_owned();
-    (has_tried && is_late).then(|| Coverage::at_least(name, 1, 0, None))
+    (has_tried && is_late).then(|| Coverage::at_least(GoalKind::WriteBeforeFault, name, 1, 0))
 }
 
 /// An unmet goal if a server went on although its daemon was killed or paused.
@@ -167,14 +173,15 @@ fn missed_servers(faults: &[FaultRecord]) -> Option<Coverage> {
         .iter()
         .filter(|it| it.outcome() == TurnOutcome::Missed);
     let kinds: BTreeSet<&String> = missed.map(|it| &it.kind).collect();
-    (!kinds.is_empty()).then(|| Coverage {
-        name: "faults that hit only a launcher, while the server went on (`daemon.argv` must run \
+    (!kinds.is_empty()).then(|| {
+        Coverage::new(
+            GoalKind::ServerHit,
+            "faults that hit only a launcher, while the server went on (`daemon.argv` must run \
                the server itself)"
-            .into(),
-        wanted: json!("none"),
-        got: json!(names::join(kinds, ", ")),
-        met: false,
-        line: None,
+                .into(),
+            (json!("none"), json!(names::join(kinds, ", "))),
+            false,
+        )
     })
 }
 
@@ -188,7 +195,10 @@ fn never_succeeded(loaded: &Loaded, counts: &Counts) -> Vec<Coverage> {
         let mut require = |what: &str, outcomes: Outcomes| {
             if outcomes.ok == 0 && outcomes.total() > 0 {
                 let name = format!("ok {what} of the workload {kind}");
-                goals.push(Coverage::at_least(name, 1, 0, line));
+                goals.push(Coverage {
+                    operation: Some(what.to_owned()),
+                    ..Coverage::at_least(GoalKind::Operation, name, 1, 0).at_line(line)
+                });
             }
         };
         for f in load.kind.must_succeed() {
@@ -207,17 +217,19 @@ fn never_succeeded(loaded: &Loaded, counts: &Counts) -> Vec<Coverage> {
         let (tried, read) = counts.readback.keys_read(at);
         if !load.kind.drains() && read < tried {
             let name = format!("keys with ok final reads of the workload {kind}");
-            goals.push(Coverage::at_least(name, tried, read, line));
+            goals.push(Coverage::at_least(GoalKind::FinalReads, name, tried, read).at_line(line));
         }
         let unread = counts.readback.nodes_unread(at);
         if !load.kind.drains() && !unread.is_empty() {
-            goals.push(Coverage {
-                name: format!("nodes that failed final reads of the workload {kind}"),
-                wanted: json!("none"),
-                got: json!(unread.join(", ")),
-                met: false,
-                line,
-            });
+            goals.push(
+                Coverage::new(
+                    GoalKind::FinalReads,
+                    format!("nodes that failed final reads of the workload {kind}"),
+                    (json!("none"), json!(unread.join(", "))),
+                    false,
+                )
+                .at_line(line),
+            );
         }
     }
     goals
@@ -235,13 +247,15 @@ pub(crate) fn contention(loaded: &Loaded, counts: &Counts, line: Option<usize>) 
             None => continue,
         };
         let kind = workload_name(loaded, at);
-        goals.push(Coverage {
-            name: format!("contended transactions of the workload {kind}"),
-            wanted,
-            got: json!(format!("{count} ({:.1}%)", share * 100.0)),
-            met,
-            line,
-        });
+        goals.push(
+            Coverage::new(
+                GoalKind::Contention,
+                format!("contended transactions of the workload {kind}"),
+                (wanted, json!(format!("{count} ({:.1}%)", share * 100.0))),
+                met,
+            )
+            .at_line(line),
+        );
     }
     goals
 }
@@ -280,8 +294,8 @@ fn never_installed(plan: &Plan, faults: &[FaultRecord]) -> Vec<Coverage> {
             .any(|it| it.outcome() == TurnOutcome::Uncertain)
         {
             " (it ended in an error, so its outcome is unknown)".into()
-        } else if let Some(turn) = turns.iter().find(|it| !it.description.is_empty()) {
-            let why = turn.description.lines().next().unwrap_or_default();
+        } else if let Some(turn) = turns.iter().find(|it| !it.action.is_empty()) {
+            let why = turn.action.lines().next().unwrap_or_default();
             format!(" ({why})")
         } else if !turns.is_empty() || plan.faults.iter().any(|it| it.entry == at) {
             String::new()
@@ -293,12 +307,8 @@ fn never_installed(plan: &Plan, faults: &[FaultRecord]) -> Vec<Coverage> {
             " (it got no turn within `time.during`)".into()
         };
         let line = line_of(loaded, &["faults".into(), at.into()]);
-        goals.push(Coverage::at_least(
-            format!("{name} {INSTALLED}{why}"),
-            1,
-            0,
-            line,
-        ));
+        let name = format!("{name} installed at least once{why}");
+        goals.push(Coverage::at_least(GoalKind::FaultEntry, name, 1, 0).at_line(line));
     }
     goals
 }
@@ -317,13 +327,16 @@ fn line_of(loaded: &Loaded, path: &[Step]) -> Option<usize> {
 
 fn within(name: &str, wanted: Span, got: Option<Duration>, line: Option<usize>) -> Coverage {
     let millis = |span: Duration| Span(Duration::from_millis(span.as_millis() as u64)).to_string();
-    Coverage {
-        name: name.into(),
-        wanted: json!(format!("within {wanted}")),
-        got: json!(got.map_or_else(|| "never".into(), millis)),
-        met: got.is_some_and(|got| got <= wanted.0),
-        line,
-    }
+    Coverage::new(
+        GoalKind::Limit,
+        name.into(),
+        (
+            json!(format!("within {wanted}")),
+            json!(got.map_or_else(|| "never".into(), millis)),
+        ),
+        got.is_some_and(|got| got <= wanted.0),
+    )
+    .at_line(line)
 }
 
 #[cfg(test)]
@@ -354,7 +367,7 @@ mod tests {
     #[test]
     fn goals_distinguish_entries_of_one_kind() {
         let mut turns = [turn(0, "kill: n1", Effective), turn(1, "kill: n2", Skipped)];
-        turns[1].description = "skipped: n2 is down".into();
+        turns[1].action = "skipped: n2 is down".into();
         let goals = unmet("[{kill: n1, at: [1s]}, {kill: n2, at: [9s]}]", &turns);
         assert_eq!(
             goals,

@@ -8,7 +8,7 @@ use ordeal_checker::history::{self, ReadOptions};
 use ordeal_checker::transactions::Expect;
 use ordeal_checker::{Model, Options, Report, Source, Task, Uncertainty, Verdict, check_source};
 use ordeal_store::record::Part;
-use ordeal_store::verdict::{Ground, Property};
+use ordeal_store::verdict::{Ground, Property, PropertyKind};
 use ordeal_system::workload::Kind;
 
 use super::program::{Judge, model_name};
@@ -107,6 +107,7 @@ fn property(part: &Part, is_first: bool, model: Option<Model>, report: Report) -
     let mut property = Property::from_report(&name, report);
     if property.is_observed() {
         property.name = format!("workload {name}");
+        property.kind = PropertyKind::Workload;
     }
     property
 }

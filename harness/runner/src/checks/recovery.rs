@@ -5,7 +5,8 @@ use ordeal_checker::Verdict;
 use ordeal_nemesis::Strain;
 use ordeal_playbook::Tolerance;
 use ordeal_store::verdict::{
-    Behaviour, DaemonExit, FaultRecord, Incident, Property, RECOVERY, Violation, excuses,
+    Behaviour, DaemonExit, FaultRecord, Incident, NodeEvidence, Property, RECOVERY, Violation,
+    excuses,
 };
 
 use super::crashes::{self, Evidence};
@@ -151,6 +152,7 @@ pub(crate) fn judge(
                 },
                 description: text.clone(),
                 time_ns: problem.time_ns,
+                nodes: Vec::new(),
             };
             Property::observed(RECOVERY, &[violation])
         }
@@ -160,19 +162,18 @@ pub(crate) fn judge(
         && first
             .and_then(|it| it.0.doubt.as_ref())
             .is_some_and(|it| it.is_of_load);
+    let evidence = judged
+        .iter()
+        .map(|(problem, (_, text))| case.incident(problem, text).evidence);
+    property.explain_with(evidence.collect());
     let report = &mut property.report;
-    for (problem, (_, text)) in &judged {
-        report
-            .explanation
-            .extend(case.incident(problem, text).explanation);
-    }
     Incident::note_in(incidents, report);
     if let Some(anomaly) = report.anomalies.first_mut() {
         anomaly.explanation.clone_from(&report.explanation);
     }
     report.notes.clone_from(&observed.notes);
     if is_waived {
-        Property::waive(report, "unrecovered");
+        property.note_waiver("unrecovered");
     }
     property
 }
@@ -206,23 +207,23 @@ impl Case<'_> {
             Ailment::Unserved => "does not serve",
             Ailment::Loss => "cannot read acknowledged data",
         };
+        let is_up = matches!(problem.ailment, Ailment::Unready | Ailment::Unserved);
+        let note = self.note_on_disk_errors().filter(|_| is_up);
+        let evidence = NodeEvidence {
+            nodes: Vec::from_iter(problem.node.clone()),
+            sentences: [text.to_owned()].into_iter().chain(note).collect(),
+            log: crashes::quote_error(error, &problem.log),
+        };
         Incident {
             behaviour: behaviour.into(),
+            is_own_error: error.is_some(),
             error: error
                 .map(|it| it.title.clone())
                 .or(exit.map(|it| crashes::describe(it.code))),
             former_errors: exit.map(crashes::former_title).into_iter().collect(),
             time_ns: first_ns.or(Some(problem.time_ns)),
-            explanation: [
-                vec![text.to_owned()],
-                Vec::from_iter(
-                    self.note_on_disk_errors().filter(|_| {
-                        matches!(problem.ailment, Ailment::Unready | Ailment::Unserved)
-                    }),
-                ),
-                crashes::quote_error(error, &problem.log),
-            ]
-            .concat(),
+            explanation: evidence.steps(),
+            evidence,
         }
     }
 
@@ -318,7 +319,7 @@ fn may_be_cause(fault: &FaultRecord) -> String {
         Strain::Undeclared => " (state whether it `destroys_data`)",
         _ => "",
     };
-    format!("`{}` may be the cause{advice}", fault.description)
+    format!("`{}` may be the cause{advice}", fault.description())
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use ordeal_checker::Verdict;
 use ordeal_control::names;
-use ordeal_store::verdict::{Property, REPLICAS};
+use ordeal_store::verdict::{NodeEvidence, Property, REPLICAS};
 use ordeal_system::{Node, Probes};
 use tokio::time::sleep;
 
@@ -43,8 +43,10 @@ pub(crate) async fn compare(
         });
         let known: Vec<State> = known.collect();
         has_answer |= !known.is_empty();
-        if let Some(difference) = difference(&known) {
-            return Ok(Property::new(REPLICAS, Verdict::Invalid, Some(difference)));
+        if let Some((nodes, difference)) = difference(&known) {
+            let mut property = Property::new(REPLICAS, Verdict::Invalid, Some(difference));
+            property.evidence.push(NodeEvidence::on(&nodes));
+            return Ok(property);
         }
         let is_level = known.windows(2).all(|two| two[0].1 == two[1].1);
         if known.len() == members.len() && is_level {
@@ -81,23 +83,27 @@ fn lag<'a>(members: impl Iterator<Item = &'a str>, known: &[State], limit: Durat
     )
 }
 
-/// Describes two nodes that have different data at the same position.
-fn difference(states: &[State]) -> Option<String> {
+/// Two nodes that have different data at the same position, and a description.
+fn difference(states: &[State]) -> Option<([String; 2], String)> {
     let (first, node, position) = states.iter().find_map(|&(node, position, hash)| {
         let &(first, _, first_hash) = states.iter().find(|state| state.1 == position)?;
         (first_hash != hash).then_some((first, node, position))
     })?;
     let text = format!("{first} and {node} have different data at position {position} of the log");
+    let nodes = [first, node].map(str::to_owned);
     let mut by_hash: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for &(node, _, hash) in states.iter().filter(|state| state.1 == position) {
         by_hash.entry(hash).or_default().push(node);
     }
     if by_hash.values().flatten().count() == 2 {
-        return Some(text);
+        return Some((nodes, text));
     }
     let sides: Vec<String> = by_hash.values().map(|nodes| nodes.join(" ")).collect();
     let sides = names::join(&sides, " | ");
-    Some(format!("{text}; nodes grouped by equal data: {sides}"))
+    Some((
+        nodes,
+        format!("{text}; nodes grouped by equal data: {sides}"),
+    ))
 }
 
 #[cfg(test)]
@@ -107,7 +113,7 @@ mod tests {
     #[test]
     fn a_difference_shows_which_nodes_agree() {
         let found = difference(&[("n1", "7", "b"), ("n2", "7", "a"), ("n3", "7", "a")]);
-        assert!(found.unwrap().ends_with("equal data: n1 | n2 n3"));
+        assert!(found.unwrap().1.ends_with("equal data: n1 | n2 n3"));
     }
 
     #[test]
@@ -128,7 +134,7 @@ mod tests {
         );
         let found = difference(&[("n1", "7", "a"), ("n2", "8", "b"), ("n3", "8", "c")]);
         assert_eq!(
-            found.unwrap(),
+            found.unwrap().1,
             "n2 and n3 have different data at position 8 of the log"
         );
     }

@@ -5,7 +5,7 @@ use ordeal_playbook::scenes::{Staged, Way, standard_signs};
 use ordeal_review::report::{Folder, log_since};
 use ordeal_store::RunFolder;
 use ordeal_store::record::RunRecord;
-use ordeal_store::verdict::{Coverage, FaultRecord, Results};
+use ordeal_store::verdict::{Coverage, FaultRecord, GoalKind, Results};
 use regex_lite::Regex;
 
 use crate::Plan;
@@ -18,7 +18,8 @@ pub fn beginning(way: &Way, turns: &[FaultRecord]) -> Result<i64, String> {
         if !turn.may_have_acted() || (at == way.anchor && !turn.is_effective()) {
             return Err(format!(
                 "its `{}` had no effect ({})",
-                turn.kind, turn.description
+                turn.kind,
+                turn.description()
             ));
         } else if let Some((until, limit)) = entry.when.until.as_ref().zip(entry.when.lasts)
             && u128::from(held_ns(turn)) >= limit.mean.0.as_nanos()
@@ -51,8 +52,8 @@ pub fn goals(
         let folder = Folder::new(folder.path(), record.clone(), Results::unfinished(false));
         let name = format!("the scene {}", staged.name);
         match occurred(plan, staged, &folder, faults) {
-            Ok(()) => Coverage::at_least(name, 1, 1, None),
-            Err(why) => Coverage::at_least(format!("{name} ({why})"), 1, 0, None),
+            Ok(()) => Coverage::at_least(GoalKind::Scene, name, 1, 1),
+            Err(why) => Coverage::at_least(GoalKind::Scene, format!("{name} ({why})"), 1, 0),
         }
     });
     goals.collect()

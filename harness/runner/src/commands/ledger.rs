@@ -139,6 +139,7 @@ impl Ledger {
             }
         };
         COMMAND.clone_into(&mut property.report.model);
+        property.kind = ordeal_store::verdict::PropertyKind::Command;
         property
     }
 

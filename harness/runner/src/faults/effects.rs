@@ -1,6 +1,6 @@
 //! Records what a fault has done to the system: what it touched, and whether the leadership moved.
 
-use ordeal_nemesis::{Fault, Healed, Installed, NemesisError};
+use ordeal_nemesis::{Healed, Installed, NemesisError};
 use ordeal_store::verdict::{FaultRecord, Leadership, TurnOutcome};
 use serde_json::{Value, json};
 
@@ -15,9 +15,9 @@ fn note(recorder: Option<&Recorder>, verb: &str, record: &FaultRecord, value: &V
 }
 
 pub(super) fn record_skipped(record: &mut FaultRecord, reason: &str, recorder: Option<&Recorder>) {
-    record.description = format!("skipped: {reason}");
+    record.action = format!("skipped: {reason}");
     record.set_outcome(TurnOutcome::Skipped);
-    note(recorder, "failed", record, &json!(record.description));
+    note(recorder, "failed", record, &json!(record.action));
 }
 
 /// Records how far a fault came whose installation has failed. Returns the error of the harness: bad timing,
@@ -27,11 +27,11 @@ pub(super) fn record_failure(
     error: &NemesisError,
     recorder: Option<&Recorder>,
 ) -> Option<String> {
-    record.description = match error.attempt() {
+    record.action = match error.attempt() {
         Some(attempt) => chain(&format!("outcome unknown ({})", attempt.description), error),
         None => chain("not installed", error),
     };
-    record.end_ns = Some(note(recorder, "failed", record, &json!(record.description)));
+    record.end_ns = Some(note(recorder, "failed", record, &json!(record.action)));
     record.set_outcome(TurnOutcome::Uncertain);
     match error {
         NemesisError::Indefinite {
@@ -52,19 +52,14 @@ pub(super) fn record_start(
     survivors: &[String],
     recorder: Option<&Recorder>,
 ) {
-    record.set_outcome(TurnOutcome::Effective);
-    record.losses.clone_from(&installed.losses);
-    record.targets.clone_from(&installed.targets);
-    record.grudge.clone_from(&installed.grudge);
-    record.description.clone_from(&installed.description);
+    record.set_installed(installed);
+    record.survivors = survivors.to_vec();
     if !survivors.is_empty() {
-        let nodes = survivors.join(" ");
-        record.description = format!("{}, but the server on {nodes} went on", record.description);
         record.set_outcome(TurnOutcome::Missed);
     }
     let value = json!({
         "id": record.id, "targets": installed.targets, "grudge": installed.grudge,
-        "description": record.description, "began_ns": record.start_ns,
+        "description": record.description(), "began_ns": record.start_ns,
     });
     note(recorder, "start", record, &value);
 }
@@ -95,15 +90,7 @@ fn record_counters(record: &mut FaultRecord, healed: &Healed) {
     let Some(affected) = healed.affected else {
         return;
     };
-    let unit = Fault::properties_of(&record.kind).affected_unit;
-    let others = match healed.unrelated_packets {
-        count @ 1.. if affected == 0 => format!(" of the system, {count} of other programs"),
-        _ => String::new(),
-    };
-    record.description = format!(
-        "{}; {unit} affected: {affected}{others}",
-        record.description
-    );
+    record.unrelated_packets = Some(healed.unrelated_packets).filter(|it| affected == 0 && *it > 0);
     record.affected = Some(affected);
     match (affected, healed.unrelated_packets) {
         (0, 0) => record.set_outcome(TurnOutcome::Idle),
@@ -127,24 +114,11 @@ pub(super) fn unsettle_idle_turns(records: &mut [FaultRecord]) {
 
 /// Records the leaders at the end of a fault on the leader `before`.
 pub(super) fn record_leadership(record: &mut FaultRecord, before: String, after: Vec<String>) {
-    let leadership = Leadership {
+    record.leadership = Some(Leadership {
         moved: !after.is_empty() && !after.contains(&before),
         before,
         after,
-    };
-    record.description = format!("{}; {}", record.description, describe(&leadership));
-    record.leadership = Some(leadership);
-}
-
-fn describe(leadership: &Leadership) -> String {
-    let Leadership { before, after, .. } = leadership;
-    if leadership.moved {
-        format!("the leadership moved from {before} to {}", after.join(" "))
-    } else if after.is_empty() {
-        "the leadership did not move: no node reported a leader at the end".into()
-    } else {
-        format!("the leadership did not move from {before}")
-    }
+    });
 }
 
 #[cfg(test)]

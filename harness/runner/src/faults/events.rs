@@ -6,9 +6,9 @@ use std::sync::Arc;
 use futures::FutureExt;
 use futures::future::{BoxFuture, select_all};
 use ordeal_control::secrets;
-use ordeal_injector::Trigger;
 use ordeal_nemesis::{Fault, Installed, Nemesis, NemesisError, Target};
 use ordeal_playbook::Until;
+use ordeal_store::verdict::Trigger;
 use ordeal_system::{Outcome, Probes, StatusCondition, System, generator};
 
 use crate::tally::Tally;
@@ -21,16 +21,9 @@ pub(super) struct Events {
     pub(super) tally: Arc<Tally>,
 }
 
-#[derive(Debug)]
-pub(super) struct Event {
-    pub(super) node: String,
-    /// A sentence without its subject, such as `logged "elected"`.
-    pub(super) description: String,
-}
-
 /// A wait for an event. It must be [ended](Events::end), because it may have frozen a daemon.
 pub(super) struct Watch {
-    pub(super) event: BoxFuture<'static, Result<Event, NemesisError>>,
+    pub(super) event: BoxFuture<'static, Result<Trigger, NemesisError>>,
     /// The watched nodes, if they were chosen at random.
     pub(super) drawn: Option<Vec<String>>,
     trigger: Option<u64>,
@@ -66,10 +59,10 @@ impl Events {
             let is_counted = first.skip > 0 || !then.is_empty();
             let count = match until {
                 // The injector quotes the log line, which says more than its pattern.
-                Until::Call(call) if is_counted => format!(" ({})", call.after_log()),
-                _ => String::new(),
+                Until::Call(call) if is_counted => Some(call.after_log().to_string()),
+                _ => None,
             };
-            let trigger = Trigger {
+            let trigger = ordeal_injector::Trigger {
                 first,
                 then,
                 freeze,
@@ -80,9 +73,10 @@ impl Events {
         let (events, until) = (self.clone(), until.clone());
         let event = async move {
             let node = events.observe(&until, &names).await?;
-            Ok(Event {
+            Ok(Trigger {
                 node: events.system.nodes[node].name.clone(),
-                description: format!("had {until}"),
+                matched: Vec::new(),
+                condition: Some(until.to_string()),
             })
         };
         Ok(Watch {
@@ -96,16 +90,12 @@ impl Events {
     pub(super) async fn install(
         &self,
         fault: &Fault,
-        event: Option<Event>,
+        event: Option<&Trigger>,
         seed: u64,
     ) -> Result<Installed, NemesisError> {
         let mut random = generator::random(seed, "targets", 0);
-        let there = event.as_ref().map(|it| it.node.clone());
-        let mut installed = self.nemesis.install_at(fault, there, &mut random).await?;
-        if let Some(Event { node, description }) = event {
-            installed.description += &secrets::mask(&format!("; after {node} {description}"));
-        }
-        Ok(installed)
+        let there = event.map(|it| it.node.clone());
+        self.nemesis.install_at(fault, there, &mut random).await
     }
 
     pub(super) async fn end(&self, watch: Watch) -> Result<(), NemesisError> {
@@ -119,17 +109,22 @@ impl Events {
     /// `count` says which of several such events is meant.
     async fn arm(
         &self,
-        trigger: Trigger,
+        trigger: ordeal_injector::Trigger,
         nodes: Vec<String>,
-        count: String,
+        count: Option<String>,
     ) -> Result<Watch, NemesisError> {
         let nemesis = Arc::clone(&self.nemesis);
         let id = nemesis.arm(trigger, nodes).await?;
         let event = async move {
-            let (node, description) = nemesis.fired(id).await?;
-            Ok(Event {
+            let (node, mut matched) = nemesis.fired(id).await?;
+            // A secret cannot be recognised once a sentence has quoted it.
+            for event in &mut matched {
+                event.subject = secrets::mask(&event.subject).into_owned();
+            }
+            Ok(Trigger {
                 node,
-                description: description + &count,
+                matched,
+                condition: count,
             })
         };
         Ok(Watch {

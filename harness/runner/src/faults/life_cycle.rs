@@ -9,13 +9,13 @@ use std::time::{Duration, Instant};
 use futures::future::OptionFuture;
 use ordeal_nemesis::{Fault, Installed, NemesisError};
 use ordeal_playbook::{Cast, Cue, Until};
-use ordeal_store::verdict::{FaultRecord, Settled, TurnOutcome};
+use ordeal_store::verdict::{FaultRecord, Settled, Trigger, TurnOutcome};
 use tokio::sync::{Mutex, MutexGuard, watch};
 use tokio::time::{sleep, timeout};
 
 use super::board::{Board, Closed, Stage, Turn};
 use super::conditions::{Condition, Conditions, POLL_INTERVAL};
-use super::events::{Event, Watch};
+use super::events::Watch;
 use super::launchers::Launchers;
 use super::{chain, effects};
 use crate::recorder::Recorder;
@@ -212,7 +212,7 @@ impl<'a> LifeCycle<'a> {
     async fn await_event(
         &self,
         watch: &mut Option<Watch>,
-    ) -> Option<Result<Option<Event>, NemesisError>> {
+    ) -> Option<Result<Option<Trigger>, NemesisError>> {
         if watch.is_none() {
             match self.shared.watch(&self.turn).await {
                 Ok(begun) => *watch = begun,
@@ -244,7 +244,7 @@ impl<'a> LifeCycle<'a> {
     /// Returns the installed fault, and its `until`.
     async fn install(
         &self,
-        event: Result<Option<Event>, NemesisError>,
+        event: Result<Option<Trigger>, NemesisError>,
         watched: Option<Vec<String>>,
     ) -> Option<(Installed, Option<Condition>)> {
         let (shared, at, Turn { entry, seed, .. }) = (self.shared, self.at, &self.turn);
@@ -265,7 +265,8 @@ impl<'a> LifeCycle<'a> {
             (it.start_ns, it.end_ns) = (recorder.map_or(0, Recorder::now_ns), None);
             it.set_outcome(TurnOutcome::Uncertain);
         });
-        let result = async { events.install(&entry.fault, event?, *seed).await }.await;
+        let trigger = event.as_ref().ok().cloned().flatten();
+        let result = async { events.install(&entry.fault, event?.as_ref(), *seed).await }.await;
         let attempted = match &result {
             Ok(installed) => Some(&installed.settled),
             Err(error) => error.attempt().map(|it| &it.settled),
@@ -293,6 +294,7 @@ impl<'a> LifeCycle<'a> {
             None => Vec::new(),
         };
         shared.record(at, |it, recorder| {
+            it.trigger = trigger;
             effects::record_start(it, &installed, &survivors, recorder);
         });
         Some((installed, until.flatten()))

@@ -92,7 +92,7 @@ impl<'a> ManualSteps<'a> {
             Ok(ended_by) => format!("done after {seconds:.1} s ({ended_by})"),
             Err(problem) => format!("{problem} after {seconds:.1} s"),
         };
-        record.description = format!("{instruction}: {outcome}");
+        record.action = format!("{instruction}: {outcome}");
         progress.prompt(&format!("  {outcome}"));
         self.show_members(progress).await;
         let value =

@@ -239,7 +239,7 @@ impl Turns {
                 board.turns[at].stage = Stage::Over;
                 let record = board.record(at, 0);
                 record.is_left_out = true;
-                record.description = format!("skipped: {why}");
+                record.action = format!("skipped: {why}");
             }
         });
     }

@@ -41,7 +41,7 @@ fn record_event(event: Event, records: &mut Vec<FaultRecord>, recorder: &Recorde
     let Some(outcome) = event.outcome else {
         recorder.nemesis("start-by-hand", &value);
         let mut record = FaultRecord::new(event.id, BY_HAND, at_ns);
-        (record.description, record.healed) = (event.command, true);
+        (record.action, record.healed) = (event.command, true);
         record.set_outcome(TurnOutcome::Effective);
         records.push(record);
         return;
@@ -53,7 +53,7 @@ fn record_event(event: Event, records: &mut Vec<FaultRecord>, recorder: &Recorde
             record.set_outcome(TurnOutcome::Skipped);
         }
         if let Outcome::Refused(error) | Outcome::Failed(error) = outcome {
-            record.description = format!("{}: {error}", record.description);
+            record.action = format!("{}: {error}", record.action);
         }
     }
 }

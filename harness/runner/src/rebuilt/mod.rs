@@ -472,7 +472,7 @@ impl Rebuilder {
                 (None, None) => return None,
             };
             Some(format!(
-                "{} {what}; {}",
+                "{} {what}; log: {}",
                 node.name,
                 crashes::quote(line.unwrap_or_default()).concat()
             ))

@@ -43,6 +43,7 @@ impl Hunted {
                         name,
                         description: "wrong".into(),
                         time_ns: 0,
+                        nodes: Vec::new(),
                     };
                     let mut both =
                         Property::new(&word[1..], Verdict::Invalid, Some("wrong".into()));

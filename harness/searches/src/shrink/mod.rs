@@ -130,7 +130,7 @@ pub fn shrink(
         repeated,
         faults: struck
             .iter()
-            .map(|it| format!("{}: {}", it.kind, it.description))
+            .map(|it| format!("{}: {}", it.kind, it.description()))
             .collect(),
         is_unfinished: search.is_unfinished,
         has_recipe: true,

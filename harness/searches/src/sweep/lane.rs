@@ -11,7 +11,7 @@ use ordeal_runner::Plan;
 use ordeal_runner::rebuilt::{self, Rebuilder, Symptom, Trouble};
 use ordeal_store::RunFolder;
 use ordeal_store::verdict::failure::Failure;
-use ordeal_store::verdict::{Coverage, FaultRecord, RECOVERY, Results};
+use ordeal_store::verdict::{Coverage, FaultRecord, GoalKind, PropertyKind, Results};
 
 use super::agenda::{Agenda, Task};
 use super::outcomes::{Entry, Outcome};
@@ -199,15 +199,13 @@ pub(super) fn violation(results: &Results) -> Option<Trouble> {
 /// True for a goal that a run of a few seconds with a few clients can miss by chance: contention, a
 /// write before a fault in the first start, and the success of an operation that was tried once or twice.
 fn needs_a_longer_run(goal: &Coverage, results: &Results) -> bool {
-    let mut rare = results
-        .figures
-        .functions
-        .iter()
-        .filter(|(_, it)| it.total() <= 2);
-    ["contended ", "ok writes before "]
-        .iter()
-        .any(|it| goal.name.starts_with(it))
-        || rare.any(|(f, _)| goal.name.starts_with(&format!("ok {f} of ")))
+    let tried = |f: &String| results.figures.functions.get(f);
+    let is_rare = goal
+        .operation
+        .as_ref()
+        .and_then(tried)
+        .is_some_and(|it| it.total() <= 2);
+    is_rare || matches!(goal.kind, GoalKind::Contention | GoalKind::WriteBeforeFault)
 }
 
 /// Why a run that is not invalid proves nothing.
@@ -226,10 +224,10 @@ fn outcome(results: &Results, fault: usize, model: Model) -> Outcome {
         && results
             .properties
             .iter()
-            .any(|it| it.name == RECOVERY && !it.report.explanation.is_empty());
+            .any(|it| it.kind == PropertyKind::Recovery && !it.report.explanation.is_empty());
     let unfinished = own
         .find(|it| !it.is_effective())
-        .map(|it| format!("`{}` was {}", it.kind, it.description));
+        .map(|it| format!("`{}` was {}", it.kind, it.description()));
     match (violation(results), doubt(results).or(unfinished)) {
         (Some(trouble), _) if turn.is_some_and(FaultRecord::may_have_acted) => {
             Outcome::Failed(trouble)

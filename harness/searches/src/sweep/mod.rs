@@ -188,9 +188,13 @@ impl<'a> Sweep<'a> {
             ));
         }
         let missed = results.faults.iter().filter(|it| !it.is_effective());
-        notes.extend(
-            missed.map(|it| format!("the recorded run lacks a `{}`: {}", it.kind, it.description)),
-        );
+        notes.extend(missed.map(|it| {
+            format!(
+                "the recorded run lacks a `{}`: {}",
+                it.kind,
+                it.description()
+            )
+        }));
 
         let timeline = Timeline::read(recorded, plan, self.is_in_lab)?;
         notes.extend(

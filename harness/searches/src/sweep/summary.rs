@@ -70,6 +70,9 @@ struct FailingStates {
     reason: String,
     /// The check's explanation, with the last lines of the server's log.
     explanation: Vec<String>,
+    /// The first line of the server's log that shows it.
+    #[serde(skip)]
+    logged: Option<String>,
     states: usize,
     /// The number of real runs for it.
     runs: usize,
@@ -171,6 +174,8 @@ impl FailingStates {
             .iter()
             .filter(|it| it.verdict == Verdict::Invalid)
         {
+            let mut lines = property.evidence.iter().flat_map(|it| &it.log);
+            self.logged = self.logged.or(lines.next().cloned());
             let report = &property.report;
             let of_anomaly = report.anomalies.first().map(|it| &it.explanation);
             let own = Some(&report.explanation)
@@ -441,12 +446,8 @@ impl fmt::Display for Summary {
                 .map(|it| format!("{}: ", it.name()))
                 .unwrap_or_default();
             writeln!(f, "  {model}{}\n  {}", finding.fault, finding.reason)?;
-            if let Some(line) = finding
-                .explanation
-                .iter()
-                .find(|it| it.starts_with("log: "))
-            {
-                writeln!(f, "  {line}")?;
+            if let Some(line) = &finding.logged {
+                writeln!(f, "  log: {line}")?;
             }
             writeln!(
                 f,

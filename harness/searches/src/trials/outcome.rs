@@ -94,22 +94,25 @@ pub(crate) fn is_due_to_load(results: &Results) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use ordeal_store::verdict::{Figures, INSTALLED};
+    use ordeal_store::verdict::{Figures, GoalKind};
 
     use super::*;
 
     #[test]
     fn a_missed_goal_leaves_a_run_undecided_but_a_skipped_fault_does_not() {
-        let with_unmet = |name: String| {
-            let goals = vec![Coverage::at_least(name, 1, 0, None)];
+        let with_unmet = |kind, name: &str| {
+            let goals = vec![Coverage::at_least(kind, name.into(), 1, 0)];
             let figures = Figures {
                 ok: 10,
                 ..Figures::default()
             };
             doubt(&Results::new(vec![], goals, vec![], figures, vec![], None))
         };
-        assert_eq!(with_unmet(format!("kill {INSTALLED}")), None);
-        let doubt = with_unmet("ok writes before the last fault".into());
+        assert_eq!(with_unmet(GoalKind::FaultEntry, "kill"), None);
+        let doubt = with_unmet(
+            GoalKind::WriteBeforeFault,
+            "ok writes before the last fault",
+        );
         assert_eq!(doubt.unwrap(), "ok writes before the last fault: got 0");
     }
 

@@ -170,7 +170,9 @@ impl FaultCommand {
         let mut change = history::Change::begin();
         change.append(&control).await;
         let installed = nemesis.install(fault, &mut rng).await?;
-        let (kind, description) = (installed.kind, installed.description);
+        let mut record = ordeal_store::verdict::FaultRecord::new(installed.id, installed.kind, 0);
+        record.set_installed(&installed);
+        let (kind, description) = (installed.kind, record.description());
         note(format_args!(
             "{kind}: {description}, for {} (Ctrl-C to heal now)",
             self.lasts

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use ordeal_checker::{Anomaly, Report};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -13,19 +14,54 @@ const EXIT_NS: &str = "exit_ns";
 const INCIDENTS: &str = "incidents";
 const UNDECIDED: &str = "undecided_incidents";
 
+/// Something that the harness saw on some nodes.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct NodeEvidence {
+    /// Empty if it is about the whole cluster.
+    pub nodes: Vec<String>,
+    /// What was seen, and why it counts or not.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub sentences: Vec<String>,
+    /// The lines of the node's log that show it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub log: Vec<String>,
+}
+
+impl NodeEvidence {
+    pub fn on(nodes: &[String]) -> NodeEvidence {
+        NodeEvidence {
+            nodes: nodes.to_vec(),
+            ..NodeEvidence::default()
+        }
+    }
+
+    /// The steps of an explanation.
+    pub fn steps(&self) -> Vec<String> {
+        let quoted = self.log.iter().map(|line| format!("log: {line}"));
+        self.sentences.iter().cloned().chain(quoted).collect()
+    }
+}
+
 /// One of the crashes or failed recoveries that make a property invalid or unknown.
 #[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Incident {
     /// What the node does, such as `crashes`, `exits` or `does not start`.
     pub behaviour: String,
     /// The title of the server's own error, or else its signal.
     pub error: Option<String>,
+    /// True if `error` has the server's own words.
+    #[serde(default)]
+    pub is_own_error: bool,
     /// The other titles that earlier releases give that error.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub former_errors: BTreeSet<String>,
     /// A time by which it had happened.
     pub time_ns: Option<u64>,
-    /// Its part of the property's explanation.
+    #[serde(default)]
+    pub evidence: NodeEvidence,
+    /// The steps of its evidence.
     pub explanation: Vec<String>,
 }
 

@@ -7,12 +7,13 @@ use std::time::Duration;
 use ordeal_checker::{Report, Verdict};
 use serde::{Deserialize, Serialize};
 
-use super::{ASSERTIONS, CRASHES, INVARIANTS, Incident, Property, RECOVERY, Results};
+use super::{CRASHES, Incident, Property, PropertyKind, RECOVERY, Results};
 
 const CAUSAL: &str = "causal";
 
 /// A violated property, and how it was violated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Failure {
     property: String,
     /// The name of the worst anomaly, if the checker's model names its anomalies.
@@ -24,6 +25,8 @@ pub struct Failure {
     behaviour: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     error: Option<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_own_error: bool,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     former_errors: BTreeSet<String>,
     /// True if it only makes its run unknown.
@@ -49,7 +52,7 @@ impl Failure {
         let open = results
             .properties
             .iter()
-            .filter(|it| it.name == CRASHES && it.verdict != Verdict::Valid);
+            .filter(|it| it.kind == PropertyKind::Crashes && it.verdict != Verdict::Valid);
         let incidents = open.flat_map(|it| Incident::undecided(&it.report));
         let failures = incidents.map(|incident| Failure {
             property: CRASHES.into(),
@@ -57,6 +60,7 @@ impl Failure {
             broken: BTreeSet::new(),
             behaviour: Some(incident.behaviour),
             error: incident.error,
+            is_own_error: incident.is_own_error,
             former_errors: incident.former_errors,
             is_undecided: true,
         });
@@ -79,18 +83,24 @@ impl Failure {
     pub fn former(&self) -> impl Iterator<Item = Failure> {
         self.former_errors.iter().map(|error| Failure {
             error: Some(error.clone()),
+            is_own_error: super::former::is_own_error(error),
             ..self.clone()
         })
     }
 
     /// In a history, the later anomalies are usually symptoms of the first.
-    fn of_property(Property { name, report, .. }: &Property) -> Vec<Failure> {
+    fn of_property(
+        Property {
+            name, kind, report, ..
+        }: &Property,
+    ) -> Vec<Failure> {
         let first = Failure {
             property: name.clone(),
             anomaly: report.anomalies.first().map(|worst| worst.name.clone()),
             broken: broken_levels(report),
             behaviour: None,
             error: None,
+            is_own_error: false,
             former_errors: BTreeSet::new(),
             is_undecided: false,
         };
@@ -98,10 +108,11 @@ impl Failure {
         let of_incidents = incidents.map(|it| Failure {
             behaviour: Some(it.behaviour),
             error: it.error,
+            is_own_error: it.is_own_error,
             former_errors: it.former_errors,
             ..first.clone()
         });
-        let are_independent = [INVARIANTS, ASSERTIONS].contains(&name.as_str());
+        let are_independent = kind.has_independent_anomalies();
         let anomalies = report.anomalies.iter().filter(|_| are_independent);
         let of_anomalies = anomalies.map(|it| Failure {
             anomaly: Some(it.name.clone()),
@@ -168,8 +179,7 @@ impl Failure {
 
     /// False if many bugs can have its signature, because it has no words of the server.
     pub fn is_specific(&self) -> bool {
-        self.error()
-            .is_some_and(|it| !it.starts_with("killed by ") && !it.starts_with("exit code "))
+        self.is_own_error
     }
 
     /// The anomaly and its property.
@@ -208,8 +218,9 @@ impl Failure {
             .zip(worst)
             .is_some_and(|(own, worst)| own != worst.name);
         let explanation = if let Some(incident) = self.incident(&property) {
+            property.evidence = vec![incident.evidence];
             incident.explanation
-        } else if is_later || [INVARIANTS, ASSERTIONS].contains(&self.property.as_str()) {
+        } else if is_later || property.kind.has_independent_anomalies() {
             let anomalies = &mut property.report.anomalies;
             anomalies.retain(|it| Some(&it.name) == self.anomaly.as_ref());
             anomalies

@@ -5,13 +5,15 @@
 
 use std::collections::BTreeMap;
 
-use ordeal_nemesis::{Fault, Grudge, Loss, Outage, Strain};
+use ordeal_nemesis::{Fault, Grudge, Installed, Loss, Matched, Outage, Strain};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// One turn of a fault. Times are nanoseconds since the start of the run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(remote = "Self")]
+#[schemars(rename = "FaultRecord")]
 pub struct FaultRecord {
     pub id: u64,
     /// Index of the playbook's fault entry. None for an operator's command.
@@ -22,7 +24,21 @@ pub struct FaultRecord {
     pub start_ns: u64,
     /// None if the fault was not healed. Equal to the start if it was skipped or refused.
     pub end_ns: Option<u64>,
-    pub description: String,
+    /// All facts of the turn in a sentence. In memory, only a stored turn has it.
+    #[serde(rename = "description")]
+    pub(super) stored_description: String,
+    /// What was done, such as `n1 killed`, or why nothing was.
+    #[serde(default)]
+    pub action: String,
+    /// What the hosts reported about it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub remarks: Vec<String>,
+    /// The event at which it struck.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trigger: Option<Trigger>,
+    /// The nodes whose server went on, although the fault stopped their daemon.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub survivors: Vec<String>,
     /// For a partition: which nodes drop whose packets.
     #[serde(default, skip_serializing_if = "Grudge::is_empty")]
     pub grudge: Grudge,
@@ -51,6 +67,9 @@ pub struct FaultRecord {
     /// The number of the system's packets, messages or calls that the fault touched, if they are counted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub affected: Option<u64>,
+    /// The packets of other programs that it touched, if it touched none of the system's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unrelated_packets: Option<u64>,
     /// For a power cut: the files that lost most, as far as the hosts can tell.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub losses: Vec<Loss>,
@@ -60,6 +79,28 @@ pub struct FaultRecord {
     /// For an entry with `recast`: the nodes of each part.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub parts: BTreeMap<String, Vec<String>>,
+}
+
+/// The event on a node for which a fault has waited.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Trigger {
+    pub node: String,
+    /// The log line, the call or the message, or a log line and then a call. Empty for a status or an operation.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub matched: Vec<Matched>,
+    /// The playbook's condition, if `matched` does not show it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub condition: Option<String>,
+}
+
+impl Trigger {
+    /// The call that was held while the fault struck.
+    pub fn held_call(&self) -> Option<ordeal_nemesis::Call> {
+        match self.matched.last()?.source {
+            ordeal_nemesis::Source::Call(call) => Some(call),
+            _ => None,
+        }
+    }
 }
 
 /// What became of a turn.
@@ -159,7 +200,11 @@ impl FaultRecord {
             targets: Vec::new(),
             start_ns,
             end_ns: None,
-            description: String::new(),
+            stored_description: String::new(),
+            action: String::new(),
+            remarks: Vec::new(),
+            trigger: None,
+            survivors: Vec::new(),
             grudge: Grudge::default(),
             outcome: Some(TurnOutcome::Uncertain),
             installed: false,
@@ -170,10 +215,21 @@ impl FaultRecord {
             planned: None,
             last_starts: BTreeMap::new(),
             affected: None,
+            unrelated_packets: None,
             losses: Vec::new(),
             leadership: None,
             parts: BTreeMap::new(),
         }
+    }
+
+    /// Notes that the fault was installed, and what it did.
+    pub fn set_installed(&mut self, installed: &Installed) {
+        self.set_outcome(TurnOutcome::Effective);
+        self.action.clone_from(&installed.action);
+        self.remarks.clone_from(&installed.remarks);
+        self.losses.clone_from(&installed.losses);
+        self.targets.clone_from(&installed.targets);
+        self.grudge.clone_from(&installed.grudge);
     }
 
     pub fn outcome(&self) -> TurnOutcome {
@@ -212,6 +268,11 @@ impl FaultRecord {
     pub fn fault(&self) -> Option<&Fault> {
         let settled = self.settled.as_ref().map(|it| &it.fault);
         settled.or(self.planned.as_ref())
+    }
+
+    /// The name of its chore, if it is one.
+    pub fn chore(&self) -> Option<&str> {
+        self.fault()?.chore_name()
     }
 
     pub fn strain(&self) -> Strain {

@@ -1,48 +1,12 @@
 //! The findings of a run: the checker's, and those that the harness observed on the nodes.
 
+use ordeal_checker::Verdict;
 use ordeal_checker::findings::{Finding, Kind};
 use ordeal_checker::history::Type;
-use ordeal_checker::{Report, Verdict};
 
-use super::{
-    ASSERTIONS, AVAILABILITY, COMMAND, CRASHES, INVARIANTS, Incident, Property, RECOVERY, REPLICAS,
-    Results,
-};
-
-const WAIVED: &str = "waived by the playbook";
+use super::{Incident, Property, PropertyKind, Results};
 
 impl Property {
-    /// True if the harness observed it on the nodes, so that it does not depend on the history.
-    pub fn is_observed(&self) -> bool {
-        [CRASHES, RECOVERY, INVARIANTS, REPLICAS, AVAILABILITY].contains(&self.name.as_str())
-            || self.is_reported()
-    }
-
-    /// Makes a report valid, because the playbook allows what it found with this key of `expect`.
-    pub fn waive(report: &mut Report, key: &str) {
-        report.verdict = Verdict::Valid;
-        report
-            .notes
-            .push(format!("{WAIVED}, with `expect: {{{key}: allowed}}`"));
-    }
-
-    pub fn is_waived(&self) -> bool {
-        self.report
-            .notes
-            .iter()
-            .any(|note| note.starts_with(WAIVED))
-    }
-
-    /// True if it can be violated whether or not the clients work.
-    pub fn needs_no_clients(&self) -> bool {
-        [CRASHES, INVARIANTS, REPLICAS, ASSERTIONS].contains(&self.name.as_str())
-    }
-
-    /// True if the user's own programs decided it: by their assertions, or by an exit code.
-    pub fn is_reported(&self) -> bool {
-        self.name == ASSERTIONS || self.report.model == COMMAND
-    }
-
     /// All findings, the most severe first.
     pub fn findings(&self) -> Vec<Finding> {
         let mut findings = self.report.findings();
@@ -52,10 +16,10 @@ impl Property {
                 finding.name.clone_from(&finding.id);
             }
         }
-        let (id, name) = match self.name.as_str() {
-            CRASHES => ("crash", "crash"),
-            REPLICAS => ("replicas-diverged", "replicas diverged"),
-            AVAILABILITY => ("unavailable", "outage"),
+        let (id, name) = match self.kind {
+            PropertyKind::Crashes => ("crash", "crash"),
+            PropertyKind::Replicas => ("replicas-diverged", "replicas diverged"),
+            PropertyKind::Availability => ("unavailable", "outage"),
             _ => return findings,
         };
         for finding in &mut findings {
@@ -66,7 +30,7 @@ impl Property {
 
     /// How a violated property failed, in a few words.
     pub fn finding(&self) -> String {
-        if [CRASHES, REPLICAS].contains(&self.name.as_str()) {
+        if matches!(self.kind, PropertyKind::Crashes | PropertyKind::Replicas) {
             return self.reason.clone();
         }
         match self.violations().first() {
@@ -89,7 +53,7 @@ impl Property {
     /// The names for a headline. Invariants and assertions are independent of each other, so all
     /// are named. In a history, the later findings are usually symptoms of the first.
     pub fn violation_names(&self) -> Vec<String> {
-        let named = if [INVARIANTS, ASSERTIONS].contains(&self.name.as_str()) {
+        let named = if self.kind.has_independent_anomalies() {
             usize::MAX
         } else {
             1
@@ -166,7 +130,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::verdict::Violation;
+    use crate::verdict::{CRASHES, INVARIANTS, REPLICAS, Violation};
 
     fn results(properties: Vec<Property>) -> Results {
         Results::unfinished(false).with_properties(properties)
@@ -200,6 +164,7 @@ mod tests {
             name,
             description: name.into(),
             time_ns: 2_000_000_000,
+            ..Violation::default()
         });
         let results = results(vec![
             Property::observed(INVARIANTS, &violations),

@@ -4,7 +4,8 @@
 //! worked. A violation is reported even if coverage is insufficient or the harness failed; anything
 //! else that is missing makes the verdict unknown.
 //!
-//! [`faults`] is the one account of what each fault did, and [`excuses`] decides what it excuses.
+//! [`faults`] is the one account of what each fault did, and [`excuses`] decides what it excuses. A record has facts
+//! in fields. [`words`] turns them into sentences, and only [`former`] reads sentences: those of earlier releases.
 
 mod assertions;
 mod commands;
@@ -13,28 +14,30 @@ pub mod excuses;
 pub mod failure;
 mod faults;
 mod findings;
+mod former;
+mod goals;
+mod property;
 mod raft_rules;
 mod server_error;
+mod stored;
+mod words;
 
 use std::collections::BTreeMap;
 
-use ordeal_checker::{Anomaly, Report, Verdict};
-use ordeal_control::names::mentions;
-pub use ordeal_nemesis::{Grudge, Loss, Outage};
+use ordeal_checker::Verdict;
+pub use ordeal_nemesis::{Call, Grudge, Loss, Matched, Outage, Source};
 use ordeal_system::Outcome;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 pub use assertions::{AssertionKind, AssertionRecord, AssertionResult, Evaluation};
 pub use commands::CommandRecord;
-pub use details::{Ground, Incident, Sighting};
-pub use faults::{Behaviour, Excuse, FaultRecord, Leadership, Settled, TurnOutcome};
+pub use details::{Ground, Incident, NodeEvidence, Sighting};
+pub use faults::{Behaviour, Excuse, FaultRecord, Leadership, Settled, Trigger, TurnOutcome};
+pub use goals::{Coverage, GoalKind};
+pub use property::{Property, PropertyKind, Violation};
 pub use raft_rules::RaftRule;
 pub use server_error::ServerError;
-
-/// Why the results of a run that is in progress are incomplete.
-pub const STILL_RUNNING: &str = "the run is still in progress";
 
 /// The kind of fault that an operator's command is recorded as.
 pub const BY_HAND: &str = "by hand";
@@ -69,23 +72,9 @@ pub struct Results {
     /// The cause and time of an interruption.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub interrupted: Option<String>,
-}
-
-/// A property that was checked.
-#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
-pub struct Property {
-    pub name: String,
-    /// `valid`, `invalid` or `unknown`.
-    #[schemars(with = "String")]
-    pub verdict: Verdict,
-    /// Why the property does not hold or could not be decided. Empty if it holds.
-    pub reason: String,
-    /// True if it is unknown because the daemons or the harness had to wait for their machine.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_due_to_load: bool,
-    /// The checker's report, as `ordeal check --json` prints it.
-    #[schemars(with = "Value")]
-    pub report: Report,
+    /// True if these are the results so far of a run in progress.
+    #[serde(skip)]
+    pub is_running: bool,
 }
 
 /// The name of the property that no daemon crashes.
@@ -109,68 +98,6 @@ pub const ASSERTIONS: &str = "assertions";
 /// The model of the properties that the playbook's commands pass, and the first word of their names.
 pub const COMMAND: &str = "command";
 
-/// A violation that the harness observed on the nodes, rather than in the history.
-#[derive(Debug)]
-pub struct Violation {
-    pub name: &'static str,
-    pub description: String,
-    /// When it was proven, in nanoseconds since the start of the run.
-    pub time_ns: u64,
-}
-
-impl Property {
-    pub fn new(name: &str, verdict: Verdict, reason: Option<String>) -> Property {
-        let mut report = Report::new(name, verdict);
-        report.reason = reason;
-        Property::from_report(name, report)
-    }
-
-    pub fn from_report(name: &str, report: Report) -> Property {
-        Property {
-            name: name.into(),
-            is_due_to_load: false,
-            verdict: report.verdict,
-            reason: report.reason.clone().unwrap_or_default(),
-            report,
-        }
-    }
-
-    /// The exit that decided the property [`CRASHES`]. Old runs do not record it; for them, this is
-    /// the only exit of the node, if it had just one.
-    pub fn cited_exit<'a>(&self, exits: &'a [DaemonExit]) -> Option<&'a DaemonExit> {
-        let mut exits = exits.iter().filter(|it| mentions(&self.reason, &it.node));
-        match Ground::of(&self.report) {
-            Some(Ground::Crash { exit_ns }) => exits.find(|exit| exit_ns == Some(exit.time_ns)),
-            _ => exits.next().filter(|_| exits.next().is_none()),
-        }
-    }
-
-    /// A property that holds if there are no violations.
-    pub fn observed(name: &str, violations: &[Violation]) -> Property {
-        if violations.is_empty() {
-            return Property::new(name, Verdict::Valid, None);
-        }
-        let anomalies = violations.iter().map(|violation| Anomaly {
-            name: violation.name.into(),
-            count: 1,
-            is_minimum: true,
-            explanation: vec![violation.description.clone()],
-            ops: Vec::new(),
-            details: Sighting {
-                time_ns: violation.time_ns,
-                ..Sighting::default()
-            }
-            .into(),
-        });
-        let mut descriptions: Vec<&str> = violations.iter().map(|it| &*it.description).collect();
-        // One observation can break several rules.
-        descriptions.dedup();
-        let mut property = Property::new(name, Verdict::Invalid, Some(descriptions.join("; ")));
-        property.report.anomalies = anomalies.collect();
-        property
-    }
-}
-
 /// A daemon that exited without being stopped by the harness.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DaemonExit {
@@ -189,38 +116,6 @@ pub struct DaemonExit {
     pub log: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<ServerError>,
-}
-
-/// A coverage goal: something that must happen during a run for its verdict to mean anything.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct Coverage {
-    pub name: String,
-    pub wanted: Value,
-    pub got: Value,
-    pub met: bool,
-    /// Line of the playbook that sets the goal.
-    pub line: Option<usize>,
-}
-
-/// Follows the fault in the name of the goal that each entry under `faults` has.
-pub const INSTALLED: &str = "installed at least once";
-
-impl Coverage {
-    /// True if this goal only asks that a fault was installed.
-    pub fn is_about_a_fault(&self) -> bool {
-        self.name.contains(INSTALLED)
-    }
-
-    /// A goal of at least `wanted`.
-    pub fn at_least(name: String, wanted: u64, got: u64, line: Option<usize>) -> Coverage {
-        Coverage {
-            name,
-            wanted: json!(wanted),
-            got: json!(got),
-            met: got >= wanted,
-            line,
-        }
-    }
 }
 
 /// The health of the harness.
@@ -336,46 +231,53 @@ impl Results {
         faults: Vec<FaultRecord>,
         interrupted: Option<String>,
     ) -> Results {
-        let harness = Harness {
-            ok: errors.is_empty(),
-            errors,
-        };
-        let is_complete = interrupted.is_none() && coverage.iter().all(|one| one.met);
-        let (verdict, exit_code) = decide(&properties, is_complete, harness.ok);
         Results {
             format: crate::version::FORMAT,
-            verdict,
-            exit_code,
+            verdict: Verdict::Unknown,
+            exit_code: 0,
             properties,
             not_checked: BTreeMap::new(),
             coverage,
             assertions: Vec::new(),
             commands: Vec::new(),
-            harness,
+            harness: Harness { ok: false, errors },
             figures,
             faults,
             interrupted,
+            is_running: false,
         }
+        .decided()
     }
 
     /// The results of a run that has not written any: it is still running, or the harness was killed. They
     /// are never valid.
     pub fn unfinished(is_running: bool) -> Results {
         let why = if is_running {
-            STILL_RUNNING
+            "the run is still in progress"
         } else {
             "the harness was killed"
         };
         let why = Some(why.to_owned());
-        Results::new(vec![], vec![], vec![], Figures::default(), vec![], why)
+        Results {
+            is_running,
+            ..Results::new(vec![], vec![], vec![], Figures::default(), vec![], why)
+        }
     }
 
     /// The same results with another failure of the harness.
     #[must_use]
     pub fn with_error(mut self, error: String) -> Results {
         self.harness.errors.push(error);
-        let properties = std::mem::take(&mut self.properties);
-        self.with_properties(properties)
+        self.decided()
+    }
+
+    /// Derives the verdict again, after a change of its parts.
+    fn decided(mut self) -> Results {
+        self.format = crate::version::FORMAT;
+        self.harness.ok = self.harness.errors.is_empty();
+        let is_complete = self.interrupted.is_none() && self.missed_goals().next().is_none();
+        (self.verdict, self.exit_code) = decide(&self.properties, is_complete, self.harness.ok);
+        self
     }
 
     /// The first property with a verdict.
@@ -414,22 +316,10 @@ impl Results {
 
     /// The same run with a new check of its history.
     #[must_use]
-    pub fn with_properties(self, mut properties: Vec<Property>) -> Results {
-        properties.extend(self.properties.into_iter().filter(Property::is_observed));
-        let results = Results::new(
-            properties,
-            self.coverage,
-            self.harness.errors,
-            self.figures,
-            self.faults,
-            self.interrupted,
-        );
-        Results {
-            not_checked: self.not_checked,
-            assertions: self.assertions,
-            commands: self.commands,
-            ..results
-        }
+    pub fn with_properties(mut self, properties: Vec<Property>) -> Results {
+        self.properties.retain(Property::is_observed);
+        self.properties.splice(..0, properties);
+        self.decided()
     }
 }
 

@@ -257,9 +257,7 @@ impl Deployment {
         }
         let own = remove(session, RemovalStage::OwnFolders).await?;
         done.restored = undone.restored;
-        done.kept
-            .retain(|kept| kept.ends_with(": it was set aside"));
-        done.kept.extend([undone.kept, own.kept].concat());
+        done.kept = [undone.kept, own.kept].concat();
         Ok(done)
     }
 }

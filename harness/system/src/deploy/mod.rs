@@ -12,7 +12,7 @@ mod needs;
 mod operated;
 pub(crate) mod preparation;
 mod settings;
-mod startup;
+pub(crate) mod startup;
 mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};

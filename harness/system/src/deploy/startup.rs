@@ -23,6 +23,11 @@ const WATCH_SECONDS: u16 = 20;
 /// The pause before an `init` command is repeated.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
+/// The commands of `init` have kept failing.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct InitFailed(String);
+
 impl Deployment {
     /// Starts the daemons of one role after the other, each role when the one before is ready.
     pub(super) async fn start_roles(&self, probes: &Probes) -> Result<()> {
@@ -131,7 +136,10 @@ impl Deployment {
                 }
                 Ok(())
             };
-            self.while_running(node, repeating).await?;
+            if let Err(why) = self.unless_exited(node, repeating).await? {
+                let error = self.with_logs(why, [node]).await;
+                return Err(InitFailed(error.to_string()).into());
+            }
         }
         Ok(())
     }
@@ -142,6 +150,14 @@ impl Deployment {
         node: &Node,
         waiting: impl Future<Output = Result<(), String>>,
     ) -> Result<()> {
+        match self.unless_exited(node, waiting).await? {
+            Ok(()) => Ok(()),
+            Err(why) => Err(self.with_logs(why, [node]).await),
+        }
+    }
+
+    /// Fails if the node's daemon exits first.
+    async fn unless_exited<T>(&self, node: &Node, waiting: impl Future<Output = T>) -> Result<T> {
         let name = &node.name;
         let watches = self.daemons[name].parts().into_iter().map(|(_, part)| {
             Box::pin(async move {
@@ -157,10 +173,7 @@ impl Deployment {
         });
         let ended = select_all(watches.collect::<Vec<_>>());
         tokio::select! {
-            waited = waiting => match waited {
-                Ok(()) => Ok(()),
-                Err(why) => Err(self.with_logs(why, [node]).await),
-            },
+            waited = waiting => Ok(waited),
             ((daemon, Exit { code, log, .. }), ..) = ended => Err(anyhow!(
                 "{} exited on {name} with code {code}\nlast lines of its log:\n{log}", daemon.name
             )),

@@ -134,9 +134,10 @@ impl Request for FindFirewall {
                 Some(Firewall::Ufw)
             } else if tools::run(&["firewall-cmd", "--state"]).is_ok() {
                 Some(Firewall::Firewalld)
-            } else if let Some(chain) =
-                dropping_chain(&tools::run(&["nft", "list", "ruleset"]).unwrap_or_default(), is_input_listed)
-            {
+            } else if let Some(chain) = dropping_chain(
+                &tools::run(&["nft", "list", "ruleset"]).unwrap_or_default(),
+                is_input_listed,
+            ) {
                 Some(Firewall::Nftables(chain))
             } else {
                 ["-P INPUT DROP", "-j DROP", "-j REJECT"]

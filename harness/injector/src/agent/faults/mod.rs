@@ -306,11 +306,13 @@ pub struct AwaitTrigger {
 }
 
 impl Request for AwaitTrigger {
-    type Reply = Option<String>;
+    type Reply = Option<Vec<crate::Matched>>;
     const NAME: &str = "await-trigger";
     const EFFECT: Effect = Effect::None;
 
-    fn apply(self, _: &Exchange) -> Result<Option<String>> {
-        Ok(Some(layers::ask(&["wait", &self.id, "20000"])?).filter(|it| !it.is_empty()))
+    fn apply(self, _: &Exchange) -> Result<Self::Reply> {
+        let answer = layers::ask(&["wait", &self.id, "20000"])?;
+        let matched = (!answer.is_empty()).then(|| serde_json::from_str(&answer));
+        Ok(matched.transpose()?)
     }
 }

@@ -104,7 +104,10 @@ impl Hook {
 
     fn remove_trial(&self, log: &UndoLog, chains: &Chains) -> Result<()> {
         let mut counters = Counters::default();
-        let removals: Vec<Result<()>> = chains.iter().map(|it| self.remove(log, it.0, &mut counters)).collect();
+        let removals: Vec<Result<()>> = chains
+            .iter()
+            .map(|it| self.remove(log, it.0, &mut counters))
+            .collect();
         removals.into_iter().collect::<Result<()>>()?;
         ensure!(
             !counters.was_absent,

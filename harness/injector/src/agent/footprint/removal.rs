@@ -24,6 +24,8 @@ pub struct Footprint {
     pub packages: Vec<String>,
     /// The paths that stay because they may be somebody else's, with the reasons.
     pub kept: Vec<String>,
+    /// Data that was set aside beside a data folder. It is never deleted.
+    pub set_aside_elsewhere: Vec<String>,
     /// The data that was set aside in Ordeal's own folder.
     pub set_aside: Vec<String>,
     /// The paths that make uninstalling fail, with the reasons.
@@ -121,9 +123,7 @@ impl Ledger {
             let kept = paths::set_aside_beside(&folder)?
                 .into_iter()
                 .filter(|it| !self.has_own_name(it));
-            found
-                .kept
-                .extend(kept.map(|it| format!("{}: it was set aside", it.display())));
+            found.set_aside_elsewhere.extend(kept.map(|it| text(&it)));
         }
         for mark in [Mark::Data, Mark::File] {
             self.recorded(mark)?

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use ordeal_checker::Verdict;
 use ordeal_checker::findings::Kind;
 use ordeal_checker::history::{Op, Type};
-use ordeal_control::names::{join, mentions};
-use ordeal_store::verdict::{AVAILABILITY, CRASHES, DaemonExit, Property, REPLICAS, Sighting};
+use ordeal_control::names::join;
+use ordeal_store::verdict::{DaemonExit, Property, PropertyKind, Sighting};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -46,7 +46,7 @@ impl Circumstances {
             return None;
         }
         let (cluster, faults) = (&run.cluster, &run.cluster.faults);
-        if property.name == CRASHES {
+        if property.kind == PropertyKind::Crashes {
             let exit = property.cited_exit(&run.results().figures.daemon_exits)?;
             return Some(Self::of_crash(exit, faults));
         }
@@ -83,13 +83,15 @@ impl Circumstances {
         let violations = property.violations();
         let first = violations.first();
         let time_ns = first.and_then(|it| it.time_ns).unwrap_or(end_ns);
-        let description = first.and_then(|it| it.explanation.first());
-        let named = cluster.named_in(description.unwrap_or(&property.reason));
+        let named = match join(property.nodes(), ", ") {
+            none if none.is_empty() => "the nodes".into(),
+            named => named,
+        };
         let time = moment_ns(time_ns);
         // Any earlier fault may have damaged a node's state.
-        let (nodes, faults_since_ns) = match property.name.as_str() {
-            AVAILABILITY => (cluster.outage(time_ns), time_ns),
-            REPLICAS => (format!("Found by comparing {named} after the run."), 0),
+        let (nodes, faults_since_ns) = match property.kind {
+            PropertyKind::Availability => (cluster.outage(time_ns), time_ns),
+            PropertyKind::Replicas => (format!("Found by comparing {named} after the run."), 0),
             _ => (format!("Found in the state of {named} at {time}."), 0),
         };
         Self {
@@ -141,7 +143,7 @@ impl Circumstances {
         if self.has_answers {
             &self.nodes
         } else {
-            reason.split("; see ").next().unwrap_or(reason)
+            reason
         }
     }
 
@@ -155,16 +157,6 @@ impl Cluster {
     fn node(&self, op: &Op, ops: &[Op]) -> String {
         let node = op.node.as_deref().unwrap_or("the system");
         with_state(node, &self.state_at_answer(op, ops))
-    }
-
-    /// The nodes that a message mentions: `n1, n3`.
-    fn named_in(&self, message: &str) -> String {
-        let nodes = self.roles.keys();
-        let named: Vec<&String> = nodes.filter(|node| mentions(message, node)).collect();
-        if named.is_empty() {
-            return "the nodes".into();
-        }
-        join(named, ", ")
     }
 
     fn outage(&self, at_ns: u64) -> String {
@@ -297,6 +289,7 @@ mod tests {
         let violation = Violation {
             name: "vote-lost",
             description: "n10 lost its vote".into(),
+            nodes: vec!["n10".into()],
             time_ns: 5_000_000_000,
         };
         let property = Property::observed(INVARIANTS, &[violation]);

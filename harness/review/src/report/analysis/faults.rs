@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ordeal_store::verdict::{BY_HAND, FaultRecord, Grudge, Outage, TurnOutcome};
+use ordeal_store::verdict::{BY_HAND, FaultRecord, Grudge, Outage, Trigger, TurnOutcome};
 use serde::{Deserialize, Serialize};
 
 use super::operation::Line;
@@ -21,6 +21,13 @@ pub(crate) struct FaultView {
     pub outage: Option<Outage>,
     pub targets: Vec<String>,
     pub description: String,
+    /// See [`FaultRecord::action`].
+    #[serde(skip)]
+    pub(crate) action: String,
+    #[serde(skip)]
+    pub(crate) losses: Vec<String>,
+    #[serde(skip)]
+    pub(crate) trigger: Option<Trigger>,
     /// For a partition: which nodes drop whose packets, and which are left without a majority.
     pub grudge: Grudge,
     pub(crate) cut_off: BTreeSet<String>,
@@ -54,7 +61,10 @@ impl FaultView {
         Self {
             kind: fault.kind.clone(),
             targets: fault.targets.clone(),
-            description: fault.description.clone(),
+            description: fault.description(),
+            action: fault.action.clone(),
+            losses: fault.losses_in_words().collect(),
+            trigger: fault.trigger.clone(),
             grudge: fault.grudge.clone(),
             start_ns: fault.start_ns,
             end_ns: fault.end_ns.unwrap_or(open_end_ns),
@@ -132,6 +142,7 @@ impl FaultLog {
             let fault = FaultView {
                 kind: if kind == "by-hand" { BY_HAND } else { kind }.to_owned(),
                 targets: action.targets,
+                action: action.description.clone(),
                 description: action.description,
                 grudge: action.grudge,
                 start_ns: action.began_ns.unwrap_or(time_ns),

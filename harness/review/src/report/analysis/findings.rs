@@ -168,11 +168,13 @@ pub(crate) fn remarks(results: &Results) -> Vec<String> {
         }
         if property.verdict == Verdict::Valid && property.is_observed() {
             // Such as exits that a fault explains.
-            let steps = property.report.explanation.iter();
-            let steps: Vec<String> = steps
-                .filter(|it| !it.starts_with("log: "))
-                .cloned()
-                .collect();
+            let steps: Vec<String> = match &property.evidence[..] {
+                [] => property.report.explanation.clone(),
+                evidence => evidence
+                    .iter()
+                    .flat_map(|it| it.sentences.clone())
+                    .collect(),
+            };
             lines.extend(shortened(&steps, 3));
         }
         let named = lines.iter().map(|it| format!("{}: {it}", property.name));

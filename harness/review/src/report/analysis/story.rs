@@ -1,7 +1,7 @@
 //! The story of an invalid run: what was done, what the node said, and what the clients saw, up to the first symptom.
 
 use ordeal_store::verdict::failure::Failure;
-use ordeal_store::verdict::{Outage, Property, RECOVERY, ServerError};
+use ordeal_store::verdict::{Outage, Property, RECOVERY, ServerError, Trigger};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -70,8 +70,7 @@ pub(crate) fn of(report: &Report) -> Vec<Event> {
 
 /// A fault without its counters and patterns.
 fn plainly(fault: &FaultView) -> String {
-    let mut clauses = fault.description.split("; ");
-    let (what, nodes) = (clauses.next().unwrap_or_default(), fault.targets.join(", "));
+    let (what, nodes) = (&fault.action, fault.targets.join(", "));
     let lasted = duration_ns(fault.end_ns - fault.start_ns);
     let what = match (&*fault.kind, fault.outage) {
         ("partition", _) => format!("The network was split for {lasted}: {what}"),
@@ -83,13 +82,8 @@ fn plainly(fault: &FaultView) -> String {
         (_, Some(Outage::Paused)) => format!("Ordeal paused {nodes} for {lasted}"),
         (kind, _) => format!("{kind}: {what}"),
     };
-    let moment = clauses
-        .find_map(|it| it.strip_prefix("after "))
-        .filter(|it| !it.contains(" had "));
-    let moment = moment.map(|it| {
-        let it = with_message_only(it.split(" (").next().unwrap_or(it));
-        format!(", just as {}", clip(&it, 140))
-    });
+    let moment = fault.trigger.as_ref().and_then(Trigger::briefly);
+    let moment = moment.map(|it| format!(", just as {}", clip(&it, 140)));
     let restart = if fault.is_in_first_start() {
         Some(", during its first start".into())
     } else {
@@ -103,17 +97,10 @@ fn plainly(fault: &FaultView) -> String {
     )
 }
 
-/// Reduces a quoted line of JSON to its message.
-fn with_message_only(event: &str) -> String {
-    let line = r#"logged "\{.*?\\"@?(?:msg|message)\\":\s*\\"([^"\\]+).*?"(, and then|$)"#;
-    let line = regex_lite::Regex::new(line).expect("a valid pattern");
-    line.replace(event, r#"logged "$1"$2"#).into_owned()
-}
-
 /// The failure of a server, in the server's own words.
 fn as_logged(failure: &Failure, title: &str, evidence: &Property) -> String {
-    let lines = evidence.report.explanation.iter();
-    let log: Vec<&str> = lines.filter_map(|it| it.strip_prefix("log: ")).collect();
+    let lines = evidence.evidence.iter().flat_map(|it| &it.log);
+    let log: Vec<&str> = lines.map(String::as_str).collect();
     let logged = ServerError::as_logged(&log.join("\n"), title);
     failure
         .to_string()
@@ -140,8 +127,7 @@ fn symptoms(report: &Report) -> Vec<Event> {
             .min(end_ns);
         let text = match (failure.error(), circumstances) {
             (Some(title), _) => {
-                let mut words = property.reason.split([' ', '@']);
-                let node = words.find(|it| report.folder.run.clock_offset_ms(it).is_some());
+                let node = property.nodes().next().map(String::as_str);
                 let what = as_logged(failure, title, &property);
                 format!("{} {what}", node.unwrap_or("A node"))
             }
@@ -203,29 +189,23 @@ mod tests {
             kind: "kill".into(),
             end_ns: 1,
             targets: vec!["n2".into()],
-            description: "n2 killed; after n2 began to rename /db/a.tmp (rename number 2 of `*.tmp`); calls affected: 1".into(),
+            trigger: serde_json::from_value(serde_json::json!({
+                "node": "n2",
+                "matched": [{"source": "rename", "subject": "/db/a.tmp"}],
+                "condition": "rename number 2 of `*.tmp`",
+            }))
+            .unwrap(),
             ..FaultView::default()
         };
         assert_eq!(
             plainly(&fault),
-            "Ordeal killed n2, just as n2 began to rename /db/a.tmp."
+            "Ordeal killed n2, just as n2 began to rename \"/db/a.tmp\"."
         );
         (fault.end_ns, fault.outage, fault.healed) = (0, Some(Outage::Down), true);
         assert_eq!(
             plainly(&fault),
-            "Ordeal killed n2, just as n2 began to rename /db/a.tmp, during its first start."
+            "Ordeal killed n2, just as n2 began to rename \"/db/a.tmp\", during its first start."
         );
-    }
-
-    #[test]
-    fn a_line_of_json_is_told_by_its_message() {
-        let line = r#"{"level":"info","msg":"applying snapshot","index":10"#;
-        for rest in ["", ", and then began to sync /db/wal"] {
-            assert_eq!(
-                with_message_only(&format!("n3 logged {line:?}{rest}")),
-                format!("n3 logged \"applying snapshot\"{rest}")
-            );
-        }
     }
 
     #[test]
@@ -238,7 +218,10 @@ mod tests {
             as_logged(&failure, title, &evidence),
             format!("crashes: {title}")
         );
-        evidence.report.explanation = vec!["log: panic: commit 1059 is out of range".into()];
+        evidence.explain_with(vec![ordeal_store::verdict::NodeEvidence {
+            log: vec!["panic: commit 1059 is out of range".into()],
+            ..Default::default()
+        }]);
         assert_eq!(
             as_logged(&failure, title, &evidence),
             "crashes: commit 1059 is out of range"

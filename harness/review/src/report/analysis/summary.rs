@@ -4,9 +4,7 @@
 use std::collections::BTreeSet;
 
 use ordeal_checker::Verdict;
-use ordeal_store::verdict::{
-    CommandRecord, Coverage, GaugeSummary, Property, Results, STILL_RUNNING,
-};
+use ordeal_store::verdict::{CommandRecord, Coverage, GaugeSummary, Property, Results};
 use serde::Serialize;
 
 use super::circumstances::Circumstances;
@@ -135,7 +133,7 @@ fn banner(results: &Results, timeline: &Timeline, faults: &[FaultView]) -> Banne
         let error = error.lines().next().unwrap_or_default();
         return Banner::new("Harness failed", Verdict::Unknown, error);
     }
-    if results.interrupted.as_deref() == Some(STILL_RUNNING) {
+    if results.is_running {
         let reason = "The run is still in progress. These are its figures so far.";
         return Banner::new("Running", Verdict::Unknown, reason);
     }
@@ -175,7 +173,7 @@ fn banner(results: &Results, timeline: &Timeline, faults: &[FaultView]) -> Banne
             many(faults, "fault")
         ),
     };
-    let waived = results.properties.iter().filter(|it| it.is_waived());
+    let waived = results.properties.iter().filter(|it| it.is_waived);
     let waived: Vec<&str> = waived.map(|it| it.name.as_str()).collect();
     if !waived.is_empty() {
         reason = format!("{reason} The playbook waives {}.", waived.join(" and "));
@@ -236,7 +234,7 @@ pub(crate) fn shortfall(goal: &Coverage) -> String {
 fn harness(results: &Results) -> Part {
     let (verdict, status) = match results.harness.errors.len() {
         0 => match results.interrupted.as_deref() {
-            Some(STILL_RUNNING) => (Verdict::Unknown, "in progress".to_owned()),
+            Some(_) if results.is_running => (Verdict::Unknown, "in progress".to_owned()),
             Some(when) => (Verdict::Unknown, format!("interrupted: {when}")),
             None => match results.figures.client_restarts as usize {
                 0 => (Verdict::Valid, "no errors".to_owned()),

@@ -9,7 +9,7 @@ use base64::prelude::BASE64_STANDARD as BASE64;
 use minijinja::context;
 use minijinja::value::{Serde, Value};
 use ordeal_checker::Verdict;
-use ordeal_store::verdict::{Outcomes, Property, STILL_RUNNING};
+use ordeal_store::verdict::{Outcomes, Property};
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 
@@ -100,7 +100,7 @@ impl Report {
         let properties: Vec<_> = results.properties.iter().map(view).collect();
         let data = PageData::new(self, properties.iter().flat_map(|it| &it.proofs).collect());
         let metadata = serde_json::to_value(&folder.run).unwrap_or_default();
-        let is_live = results.interrupted.as_deref() == Some(STILL_RUNNING);
+        let is_live = results.is_running;
         let mut node_rows: Vec<_> = timeline.nodes.iter().map(series_row).collect();
         node_rows.sort_by_cached_key(|row| ordeal_control::names::order(&row[0]));
         let name = file.map_or_else(|| folder.name(), |it| it.name.clone());

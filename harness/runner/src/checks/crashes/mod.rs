@@ -21,7 +21,8 @@ pub(crate) use watching::{LogSearch, further_exits, watch_exits, watch_logs};
 
 use ordeal_playbook::Tolerance;
 use ordeal_store::verdict::{
-    Behaviour, CRASHES, DaemonExit, FaultRecord, Ground, Incident, Property, ServerError, excuses,
+    Behaviour, CRASHES, DaemonExit, FaultRecord, Ground, Incident, NodeEvidence, Property,
+    ServerError, excuses,
 };
 
 /// The length of the log tail that is shown with an exit.
@@ -180,7 +181,7 @@ impl<'a> Event<'a> {
                 Verdict::Valid
             }
             Some((fault, doubt)) => {
-                self.text = format!("{}, after `{}`", self.text, fault.description);
+                self.text = format!("{}, after `{}`", self.text, fault.description());
                 doubt
             }
             None if self.behaviour == Behaviour::Exit
@@ -193,12 +194,12 @@ impl<'a> Event<'a> {
         (verdict, self)
     }
 
-    fn explanation(&self) -> Vec<String> {
-        [
-            vec![self.text.clone()],
-            quote_error(self.error.as_ref(), &self.log),
-        ]
-        .concat()
+    fn evidence(&self) -> NodeEvidence {
+        NodeEvidence {
+            nodes: vec![self.node.to_owned()],
+            sentences: vec![self.text.clone()],
+            log: quote_error(self.error.as_ref(), &self.log),
+        }
     }
 
     /// None for a kill by the kernel, which may have hit any program.
@@ -211,10 +212,12 @@ impl<'a> Event<'a> {
         };
         Some(Incident {
             behaviour: behaviour.into(),
+            is_own_error: title.is_some(),
             error: Some(title.or_else(|| self.exit.map(|it| describe(it.code)))?),
             former_errors: self.former_titles.iter().cloned().collect(),
             time_ns: Some(self.between_ns.1).filter(|it| *it < u64::MAX),
-            explanation: self.explanation(),
+            explanation: self.evidence().steps(),
+            evidence: self.evidence(),
         })
     }
 }
@@ -251,7 +254,7 @@ pub(crate) fn judge(tolerance: Tolerance, seen: &Evidence, faults: &[FaultRecord
     let verdicts = found.iter().map(|it| it.0);
     let mut report = Report::new(CRASHES, verdicts.fold(Verdict::Valid, Verdict::and));
     if tolerance == Tolerance::Allowed {
-        Property::waive(&mut report, "crashes");
+        report.verdict = Verdict::Valid;
     }
     if report.verdict != Verdict::Valid
         && let Some(first) = with(report.verdict).next()
@@ -262,11 +265,17 @@ pub(crate) fn judge(tolerance: Tolerance, seen: &Evidence, faults: &[FaultRecord
         let exit_ns = first.exit.filter(is_unexcused).map(|exit| exit.time_ns);
         Ground::Crash { exit_ns }.note_in(&mut report);
     }
-    report.explanation = found.iter().flat_map(|it| it.1.explanation()).collect();
     let incidents = |verdict| with(verdict).filter_map(Event::incident).collect();
     Incident::note_in(incidents(Verdict::Invalid), &mut report);
     Incident::note_undecided_in(incidents(Verdict::Unknown), &mut report);
-    Property::from_report(CRASHES, report)
+    let mut property = Property::from_report(CRASHES, report);
+    let mut ranked = Vec::from_iter(&found);
+    ranked.sort_by_key(|it| it.0 != property.verdict);
+    property.explain_with(ranked.iter().map(|it| it.1.evidence()).collect());
+    if tolerance == Tolerance::Allowed {
+        property.note_waiver("crashes");
+    }
+    property
 }
 
 /// The first lines of an error, or else the last lines of the log.
@@ -282,12 +291,12 @@ pub(crate) fn quote_error(error: Option<&ServerError>, log: &str) -> Vec<String>
         .collect()
 }
 
-/// The last lines of a log, as steps of an explanation.
+/// The last lines of a log.
 pub(crate) fn quote(log: &str) -> Vec<String> {
     let lines: Vec<&str> = log.lines().collect();
     let last = lines[lines.len().saturating_sub(LOG_LINES_SHOWN)..].iter();
     let clipped = last.map(|line| line.chars().take(LOG_LINE_CHARS_MAX).collect::<String>());
-    clipped.map(|line| format!("log: {line}")).collect()
+    clipped.collect()
 }
 
 #[cfg(test)]

@@ -72,6 +72,7 @@ impl Invariants {
                 self.violations.push(Violation {
                     name,
                     description,
+                    nodes: vec![now.node.clone()],
                     time_ns: now.answered_ns,
                 });
             }
