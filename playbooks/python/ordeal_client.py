@@ -194,6 +194,14 @@ def execute(make, errors, client, op):
     return None, answer
 
 
+_LOGGED_MAX = 100
+_logged = set()
+
+
 def name(error):
-    """A short text that the report uses to group errors."""
+    """A short text that the report uses to group errors. The whole text goes into the client's log, once."""
+    text = f"{type(error).__name__}: {error}"
+    if text not in _logged and len(_logged) < _LOGGED_MAX:
+        _logged.add(text)
+        print(text, file=sys.stderr, flush=True)
     return type(error).__name__

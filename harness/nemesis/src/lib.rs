@@ -71,7 +71,7 @@ use view::View;
 pub type Leaders = Arc<dyn Fn() -> BoxFuture<'static, Vec<String>> + Send + Sync>;
 
 /// How long a fault that targets the leader waits for an election.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
+pub const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Installs and heals faults on the hosts of one cluster.
 pub struct Nemesis {

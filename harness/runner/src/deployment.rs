@@ -12,6 +12,7 @@ use ordeal_control::daemon::{Daemon, State};
 use ordeal_control::{Control, names};
 use ordeal_nemesis::Strain;
 use ordeal_store::record::RunRecord;
+use ordeal_store::verdict::FaultRecord;
 use ordeal_system::injector::Layer;
 use ordeal_system::{Deployment, Probes};
 
@@ -23,7 +24,7 @@ use super::faults::launchers::Launchers;
 use super::monitors::flight_recorder::FlightRecorder;
 use super::observations::Observations;
 use super::tally::Tally;
-use super::{Deployed, RunContext, calls, first_start, phases, setup};
+use super::{Deployed, RunContext, calls, first_start, gaps, phases, setup};
 use crate::clock::clock_offset_ms;
 
 const NOT_DEPLOYED: &str = "cannot deploy the system";
@@ -93,6 +94,7 @@ pub(super) async fn execute(
     if is_up {
         search_for_crashes(&deployment, started, result.is_ok(), seen).await;
         super::jobs::add_late_exits(&deployment, seen).await;
+        collect_gaps(context, &deployed, seen).await;
     }
     seen.collect(deployment.fetch_logs(&folder.file("logs")).await);
     seen.collect(messages.finish(context, &deployment, record).await);
@@ -172,6 +174,21 @@ fn notice_reboots(
             format!("{what}, which is not the system's fault; run it again"),
         );
         seen.disturbance = Some(what);
+    }
+}
+
+async fn collect_gaps(context: &RunContext<'_>, deployed: &Deployed, seen: &mut Observations) {
+    let failures = deployed.probes.failures();
+    // The property `replicas` reports the failure of its own probe.
+    let failures = failures.iter().filter(|it| it.path != ["state"]);
+    seen.gaps
+        .extend(failures.map(|it| gaps::of_probe(context.plan, it)));
+    let of_logs = seen.collect(gaps::of_logs(&deployed.deployment).await);
+    seen.gaps.extend(of_logs.into_iter().flatten());
+    let outputs = deployed.probes.failed_outputs();
+    let has_failed = |it: &FaultRecord| it.chore().is_some() && !it.is_effective();
+    if !outputs.is_empty() && (!seen.gaps.is_empty() || seen.faults.iter().any(has_failed)) {
+        seen.collect(context.folder.write(gaps::OUTPUTS, &outputs));
     }
 }
 

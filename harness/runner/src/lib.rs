@@ -23,6 +23,7 @@ mod deployment;
 mod ending;
 mod faults;
 mod first_start;
+mod gaps;
 mod jobs;
 #[cfg(test)]
 mod misbehaviours;
@@ -203,7 +204,8 @@ async fn execute(context: RunContext<'_>) -> Result<(RunRecord, Results)> {
         figures,
         seen.faults,
         interrupted,
-    );
+    )
+    .with_gaps(seen.gaps);
     (results.assertions, results.commands) = (assertions, seen.commands.records);
     if let Some(Err(why)) = seen.replicas {
         results.not_checked.insert(REPLICAS.to_owned(), why);

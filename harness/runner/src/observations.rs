@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use anyhow::Result;
 use ordeal_playbook::Expect;
-use ordeal_store::verdict::{FaultRecord, GaugeSeries, Property, excuses};
+use ordeal_store::verdict::{FaultRecord, Gap, GaugeSeries, Property, excuses};
 
 use super::checks::{availability, crashes, recovery};
 use super::plan::Plan;
@@ -14,6 +14,7 @@ use super::{assertions, commands};
 #[derive(Debug, Default)]
 pub(super) struct Observations {
     pub(super) errors: Vec<String>,
+    pub(super) gaps: Vec<Gap>,
     /// True once the system has come up.
     pub(super) has_been_ready: bool,
     /// The clients did not work, so their history proves nothing about the system.

@@ -82,11 +82,6 @@ pub(super) async fn record_deployed(
 ) -> Result<()> {
     let (deployed, error) = ask(plan, probes).await;
     let error = error.filter(|_| deployed.is_empty());
-    if let Some(why) = &error {
-        tracing::warn!(
-            "cannot read the server's version: {why}; check `version:` in the system file"
-        );
-    }
     update(folder, |it| (it.deployed, it.error) = (deployed, error))
 }
 

@@ -90,6 +90,38 @@ impl Request for SearchLog {
     }
 }
 
+/// Why a log may lack what its daemon has written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LogDefect {
+    /// The file was deleted or renamed.
+    Missing,
+    DiskFull,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct InspectLog {
+    pub log: PathBuf,
+}
+
+impl Request for InspectLog {
+    type Reply = Option<LogDefect>;
+    const NAME: &str = "inspect-log";
+    const EFFECT: Effect = Effect::None;
+
+    fn apply(self, _: &Exchange) -> Result<Option<LogDefect>> {
+        /// A disk with less room refuses some writes.
+        const FREE_BYTES_MIN: u64 = 64 << 10;
+        let log = host::from_login(&self.log);
+        if !log.try_exists()? {
+            return Ok(Some(LogDefect::Missing));
+        }
+        // Daemons run as root, or write through a descriptor of root, so the reserved blocks count.
+        let disk = rustix::fs::statvfs(&log)?;
+        let is_full = disk.f_blocks > 0 && disk.f_bfree * disk.f_frsize < FREE_BYTES_MIN;
+        Ok(is_full.then_some(LogDefect::DiskFull))
+    }
+}
+
 /// The kernel's lines about processes that it has killed for lack of memory, each with its age. Empty if its log cannot be read.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct FindMemoryKills {

@@ -96,6 +96,7 @@ const HANDLERS: &[Handler] = &[
     handler::<locks::HoldLock>(),
     handler::<logs::FindMemoryKills>(),
     handler::<logs::SearchLog>(),
+    handler::<logs::InspectLog>(),
     handler::<operated::AppendHistory>(),
     handler::<operated::BringBack>(),
     handler::<operated::CreateAccount>(),

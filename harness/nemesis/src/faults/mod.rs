@@ -267,6 +267,11 @@ impl Fault {
         self.as_kind().targets_there()
     }
 
+    /// True if the fault can only be planned once the leader is known.
+    pub fn needs_leader(&self) -> bool {
+        self.as_kind().needs_leader()
+    }
+
     /// True if the fault can be installed while a daemon is frozen. Other faults need one that responds.
     pub fn works_when_frozen(&self) -> bool {
         self.as_kind().works_when_frozen()

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::future::OptionFuture;
 use ordeal_nemesis::NemesisError;
@@ -50,11 +50,19 @@ impl Conditions {
         }
     }
 
-    /// Gives the parts to the nodes as they are now.
-    pub(super) async fn cast(&self) -> Cast {
+    /// Gives the parts to the nodes as they are now. None if the system should have a leader, and reports none.
+    pub(super) async fn cast(&self) -> Option<Cast> {
         let Events { system, probes, .. } = &self.events;
         let members = OptionFuture::from(self.members.as_ref().map(|it| it.configuration()));
-        let (members, leader) = tokio::join!(members, probes.leader());
+        let (members, mut leader) = tokio::join!(members, probes.leader());
+        if system.definition.leader.is_some() && system.servers().len() > 1 {
+            let deadline = Instant::now() + ordeal_nemesis::LEADER_TIMEOUT;
+            while leader.is_none() && Instant::now() < deadline {
+                tokio::time::sleep(POLL_INTERVAL).await;
+                leader = probes.leader().await;
+            }
+            leader.as_ref()?;
+        }
         let nodes: Vec<String> = system.nodes.iter().map(|it| it.name.clone()).collect();
         let mut voters: Vec<String> = system
             .servers()
@@ -64,11 +72,8 @@ impl Conditions {
         if let Some(now) = members.flatten() {
             voters.retain(|it| now.voters.contains(it));
         }
-        Cast::new(
-            &nodes,
-            if voters.is_empty() { &nodes } else { &voters },
-            leader.as_ref(),
-        )
+        let voters = if voters.is_empty() { &nodes } else { &voters };
+        Some(Cast::new(&nodes, voters, leader.as_ref()))
     }
 
     /// Starts waiting for the `until:` of a fault.

@@ -143,8 +143,14 @@ impl<'a> LifeCycle<'a> {
         }
         let mut current = shared.cast.lock().await;
         let cast = match current.take().filter(|_| !entry.when.recast) {
-            Some(cast) => cast,
             None => shared.conditions.cast().await,
+            cast => cast,
+        };
+        let Some(cast) = cast else {
+            shared.record(self.at, |it, recorder| {
+                effects::record_skipped(it, "no node reported a leader", recorder);
+            });
+            return false;
         };
         if entry.when.recast {
             shared.record(self.at, |it, _| it.parts.clone_from(&cast.0));

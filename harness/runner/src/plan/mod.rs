@@ -113,6 +113,7 @@ impl Plan {
         ordeal_system::check_parameters(&system.definition, with).map_err(|(name, why)| {
             source.error(&["parameters".into(), name.as_str().into()], why)
         })?;
+        system.check_expressions()?;
         let checked = system.check_files(Kind::Lab);
         checked.map_err(|why| source.error(&["install".into()], format!("{why:#}")))
     }

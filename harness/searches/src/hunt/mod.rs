@@ -336,6 +336,9 @@ impl Hunter {
         {
             *self.summary.faults.entry(turn.kind.clone()).or_default() += 1;
         }
+        for gap in results.iter().flat_map(|it| &it.gaps) {
+            self.summary.add_gap(gap);
+        }
         self.summary.runs += 1;
         self.summary.behaviours += new;
         let undecided = self

@@ -6,12 +6,13 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use ordeal_runner::{Deadline, Plan, Progress};
 use ordeal_store::RunFolder;
-use ordeal_store::verdict::RECOVERY;
 use ordeal_store::verdict::failure::Failure;
+use ordeal_store::verdict::{Gap, GapKind, RECOVERY};
 use ordeal_yaml::units::Span;
 
 use super::stages::{Stage, Swept};
 use super::subject::Dropped;
+use super::summary::FAILED_SWEEP;
 use super::{Draw, FILE, Goal, Hunter, Part, Pass, Record};
 use crate::launcher::{Launcher, prepare_systems};
 use crate::shrink::{SearchLimits, shrink};
@@ -163,11 +164,34 @@ impl<'a> Hunt<'a> {
             .take_while(|_| self.pool.is_open_to(Source::Sweep))
         {
             if let Err(why) = self.sweep(pass, variant) {
-                let dropped = &mut self.hunter().summary.dropped;
-                dropped.push(Dropped::whole("a sweep", format!("{why:#}")));
-                dropped.dedup();
+                self.note_failed_sweep(variant, &why);
             }
         }
+    }
+
+    fn note_failed_sweep(&self, variant: usize, why: &anyhow::Error) {
+        let mut hunter = self.hunter();
+        let Plan { system, loaded, .. } = &hunter.sweeps[variant];
+        let nodes = ordeal_review::report::many(loaded.playbook.nodes, "node");
+        let next_step = format!(
+            "it has used {nodes}; if the system needs more, say so in `promises.nodes` or `promises.sweep.nodes`"
+        );
+        let cause = format!("{why:#}")
+            .lines()
+            .next()
+            .unwrap_or_default()
+            .to_owned();
+        let gap = Gap::new(GapKind::Stage, "the sweep".into(), cause, &next_step)
+            .at(&system.error_at(&["promises", "nodes"], String::new()))
+            .needed_by(Some("the hunt".into()));
+        let summary = &mut hunter.summary;
+        if summary.gaps.iter().all(|it| it.kind != GapKind::Stage) {
+            summary.gaps.push(gap);
+        }
+        summary
+            .dropped
+            .push(Dropped::whole(FAILED_SWEEP, format!("{why:#}")));
+        summary.dropped.dedup();
     }
 
     fn sweep(&self, pass: Pass, variant: usize) -> Result<()> {

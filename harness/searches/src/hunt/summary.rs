@@ -9,6 +9,7 @@ use ordeal_review::findings::RECIPE;
 use ordeal_review::findings::known::Known;
 use ordeal_review::report::{clip, many, plain};
 use ordeal_store::exit::Exit;
+use ordeal_store::verdict::Gap;
 use ordeal_store::verdict::failure::Failure;
 use serde::Serialize;
 
@@ -24,6 +25,9 @@ use crate::shrink::Shrunk;
 const FAULTS_SHOWN: (usize, usize) = (6, 160);
 const REASON_BYTES_MAX: usize = 300;
 const SUGGESTIONS_SHOWN: usize = 3;
+
+/// The name under which `dropped` repeats the gap of a sweep.
+pub(super) const FAILED_SWEEP: &str = "a sweep";
 
 #[derive(Debug, Default, Serialize)]
 pub struct Summary {
@@ -43,6 +47,9 @@ pub struct Summary {
     /// The scenarios that have had no run.
     pub(super) not_reached: Vec<String>,
     pub(super) dropped: Vec<Dropped>,
+    /// What the hunt and its runs could not read or do, each once.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) gaps: Vec<Gap>,
     /// The patterns of `--known` that match no finding.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) unmatched: Vec<String>,
@@ -86,6 +93,15 @@ impl Summary {
         Ok(())
     }
 
+    /// Notes a gap of a run, unless an earlier one had it and needed it as much.
+    pub(super) fn add_gap(&mut self, gap: &Gap) {
+        match self.gaps.iter_mut().find(|it| it.subject == gap.subject) {
+            Some(known) if !known.is_decisive() => known.clone_from(gap),
+            Some(_) => {}
+            None => self.gaps.push(gap.clone()),
+        }
+    }
+
     /// The violations.
     pub fn failures(&self) -> impl Iterator<Item = &Failure> {
         self.findings
@@ -110,6 +126,7 @@ impl Summary {
         } else if doubts > 0
             || has(Verdict::Unknown)
             || self.is_unfinished
+            || self.gaps.iter().any(Gap::is_decisive)
             || !self.has_had_a_fault()
         {
             Exit::Unknown
@@ -126,6 +143,9 @@ impl Summary {
         );
         match self.store.runs {
             0 => "This hunt has had no run in this store.".into(),
+            _ if self.gaps.iter().any(Gap::is_decisive) => {
+                format!("{counts} The hunt is incomplete.")
+            }
             _ if self.has_had_a_fault() || !self.findings.is_empty() => counts,
             _ => format!("{counts} No fault has had an effect, so the hunt proves nothing."),
         }
@@ -228,9 +248,15 @@ impl fmt::Display for Summary {
         for state in &self.unconfirmed {
             writeln!(f, "unconfirmed: {state}")?;
         }
+        for gap in &self.gaps {
+            writeln!(f, "could not use {}", plain(&gap.to_string()))?;
+        }
         for Dropped {
             scenario, reason, ..
-        } in self.dropped.iter().filter(|it| it.fault.is_none())
+        } in self
+            .dropped
+            .iter()
+            .filter(|it| it.fault.is_none() && it.scenario != FAILED_SWEEP)
         {
             writeln!(f, "dropped: {scenario}: {reason}")?;
         }

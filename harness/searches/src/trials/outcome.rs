@@ -63,6 +63,8 @@ pub(crate) fn doubt_unless(
         ))
     } else if let Some(why) = &results.interrupted {
         Some(why.clone())
+    } else if let Some(gap) = results.decisive_gap() {
+        Some(gap.to_string())
     } else if let Some(recovery) = unknown_recovery(results) {
         // It explains the goals that are not met.
         Some(recovery.reason.clone())

@@ -1,7 +1,8 @@
 //! `results.json`: the verdict on a run, and what it is based on.
 //!
-//! A run passes only if the checked properties held, the coverage goals were met and the harness
-//! worked. A violation is reported even if coverage is insufficient or the harness failed; anything
+//! A run passes only if the checked properties held, the coverage goals were met, nothing depended on a [gap](gaps),
+//! and the harness worked.
+//! A violation is reported even if coverage is insufficient or the harness failed; anything
 //! else that is missing makes the verdict unknown.
 //!
 //! [`faults`] is the one account of what each fault did, and [`excuses`] decides what it excuses. A record has facts
@@ -15,6 +16,7 @@ pub mod failure;
 mod faults;
 mod findings;
 mod former;
+mod gaps;
 mod goals;
 mod property;
 mod raft_rules;
@@ -34,6 +36,7 @@ pub use assertions::{AssertionKind, AssertionRecord, AssertionResult, Evaluation
 pub use commands::CommandRecord;
 pub use details::{Ground, Incident, NodeEvidence, Sighting};
 pub use faults::{Behaviour, Excuse, FaultRecord, Leadership, Settled, Trigger, TurnOutcome};
+pub use gaps::{Gap, GapKind};
 pub use goals::{Coverage, GoalKind};
 pub use property::{Property, PropertyKind, Violation};
 pub use raft_rules::RaftRule;
@@ -60,6 +63,9 @@ pub struct Results {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub not_checked: BTreeMap<String, String>,
     pub coverage: Vec<Coverage>,
+    /// What Ordeal could not read or do.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gaps: Vec<Gap>,
     /// The assertions of daemons, clients and commands, the worst first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub assertions: Vec<AssertionRecord>,
@@ -238,6 +244,7 @@ impl Results {
             properties,
             not_checked: BTreeMap::new(),
             coverage,
+            gaps: Vec::new(),
             assertions: Vec::new(),
             commands: Vec::new(),
             harness: Harness { ok: false, errors },
@@ -271,11 +278,24 @@ impl Results {
         self.decided()
     }
 
+    #[must_use]
+    pub fn with_gaps(mut self, gaps: Vec<Gap>) -> Results {
+        self.gaps.extend(gaps);
+        self.decided()
+    }
+
+    /// The first gap that keeps the run from being valid.
+    pub fn decisive_gap(&self) -> Option<&Gap> {
+        self.gaps.iter().find(|it| it.is_decisive())
+    }
+
     /// Derives the verdict again, after a change of its parts.
     fn decided(mut self) -> Results {
         self.format = crate::version::FORMAT;
         self.harness.ok = self.harness.errors.is_empty();
-        let is_complete = self.interrupted.is_none() && self.missed_goals().next().is_none();
+        let is_complete = self.interrupted.is_none()
+            && self.missed_goals().next().is_none()
+            && self.decisive_gap().is_none();
         (self.verdict, self.exit_code) = decide(&self.properties, is_complete, self.harness.ok);
         self
     }
@@ -294,6 +314,7 @@ impl Results {
         self.verdict == Verdict::Unknown
             && self.harness.ok
             && self.interrupted.is_none()
+            && self.decisive_gap().is_none()
             && self.figures.ok > 0
             && self
                 .properties
@@ -311,6 +332,7 @@ impl Results {
             .map(|it| format!("{}: {}", it.name, it.reason))
             .or_else(|| self.harness.errors.first().cloned())
             .or_else(|| self.interrupted.clone())
+            .or_else(|| self.decisive_gap().map(Gap::to_string))
             .or_else(|| goal.map(|it| format!("goal not met: {}", it.name)))
     }
 
@@ -323,7 +345,7 @@ impl Results {
     }
 }
 
-/// `is_complete` is true if the run had its full time and met its coverage goals.
+/// `is_complete` is true if the run had its full time, met its coverage goals, and has no decisive gap.
 fn decide(properties: &[Property], is_complete: bool, harness_ok: bool) -> (Verdict, u8) {
     let verdicts = properties.iter().map(|property| property.verdict);
     match verdicts.reduce(Verdict::and).unwrap_or(Verdict::Unknown) {

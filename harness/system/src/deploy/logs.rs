@@ -8,10 +8,10 @@ use anyhow::{Context, Result, ensure};
 use futures::future::join_all;
 use ordeal_control::Session;
 use ordeal_control::cluster::Kind;
-use ordeal_control::daemon::Daemon;
+use ordeal_control::daemon::{Daemon, State};
 use ordeal_control::starts::Starts;
 use ordeal_injector::agent::files::{Extent, FileChange};
-use ordeal_injector::agent::logs::{FindMemoryKills, SearchLog};
+use ordeal_injector::agent::logs::{FindMemoryKills, InspectLog, LogDefect, SearchLog};
 
 use super::{Deployment, trace_file};
 use crate::Node;
@@ -96,6 +96,20 @@ impl Deployment {
             found.insert(name.clone(), errors);
         }
         Ok(found)
+    }
+
+    /// The logs that may lack what their daemons have written, each with its name and its path.
+    pub async fn defective_logs(&self) -> Result<Vec<(String, &str, LogDefect)>> {
+        let inspections = self.logs().into_iter().map(async |(name, session, path)| {
+            let defect = session.ask(InspectLog { log: path.into() }).await?;
+            // A node that has not joined has no log.
+            let daemon = &self.daemons[Daemon::node_of_log(&name)];
+            let is_unused = defect == Some(LogDefect::Missing)
+                && daemon.status(session).await? == State::Stopped;
+            anyhow::Ok(defect.filter(|_| !is_unused).map(|it| (name, path, it)))
+        });
+        let all = join_all(inspections.collect::<Vec<_>>()).await;
+        all.into_iter().filter_map(Result::transpose).collect()
     }
 
     pub async fn starts(&self, node: &str, part: &Daemon) -> Result<Starts> {

@@ -331,7 +331,7 @@ impl Members {
         };
         let control = &self.probes.control;
         let sent = request.send(&self.system, control, leader, &context, timeouts);
-        let response = sent.await.map_err(Refusal::Temporary)?;
+        let response = sent.await.map_err(|why| Refusal::Temporary(why.into()))?;
         if response.is_success {
             return Ok(());
         }

@@ -39,6 +39,8 @@ impl Probes {
             let sending = query.send(&self.system, &self.control, node, &context, TIMEOUTS);
             let response = sending.await?;
             if !response.is_success {
+                let what = format!("the chore `{name}`");
+                self.ledger.keep(what, &node.name, || response.whole());
                 return Err(format!("it was answered with {}", response.summary()));
             }
             context = response.variables(&own);

@@ -1,6 +1,7 @@
 //! Probes: ask nodes for their readiness, their leader and their metrics.
 
 mod chores;
+mod failures;
 mod health;
 pub(crate) mod query;
 pub(crate) mod raft;
@@ -15,6 +16,8 @@ use futures::future::join_all;
 use minijinja::value::{Value, ValueKind};
 use ordeal_control::Control;
 
+use self::failures::Ledger;
+pub use self::failures::{ProbeError, ProbeFailure};
 use self::query::{CompiledQuery, Response, Timeouts};
 use crate::definition::{Gauges, Probe, Query};
 use crate::template::Expr;
@@ -45,6 +48,7 @@ pub struct Probes {
     leader: Option<CompiledProbe>,
     state: Option<CompiledProbe>,
     gauges: Option<(CompiledQuery, BTreeMap<String, Expr>)>,
+    ledger: Ledger,
 }
 
 #[derive(Debug)]
@@ -71,6 +75,7 @@ impl Probes {
         }
         Ok(Probes {
             roles,
+            ledger: Ledger::default(),
             ready: compile(&system, &definition.ready)?,
             version: optional(&definition.version)?,
             leader: optional(&definition.leader)?,
@@ -79,6 +84,16 @@ impl Probes {
             control,
             system,
         })
+    }
+
+    /// The probes that were sent, and have not worked on any node.
+    pub fn failures(&self) -> Vec<ProbeFailure> {
+        self.ledger.failures()
+    }
+
+    /// The whole outputs of the chores that have failed, and of the responses that a probe could not use.
+    pub fn failed_outputs(&self) -> String {
+        self.ledger.outputs()
     }
 
     /// Waits until a node is ready. On a timeout, the error includes the last result.
@@ -189,18 +204,30 @@ impl Probes {
 
     /// The leader according to one node. With several groups, that of the first one. None if the node
     /// knows none, or if the system has no leader.
-    pub async fn leader_known_to(&self, node: &Node) -> Result<Option<&Node>, String> {
+    pub async fn leader_known_to(&self, node: &Node) -> Result<Option<&Node>, ProbeError> {
         let leaders = self.leaders_known_to(node).await?;
         Ok(leaders.first().copied().flatten())
     }
 
     /// The leader of each group according to one node. Empty if the system has no leader.
-    pub async fn leaders_known_to(&self, node: &Node) -> Result<Vec<Option<&Node>>, String> {
+    pub async fn leaders_known_to(&self, node: &Node) -> Result<Vec<Option<&Node>>, ProbeError> {
         let Some(leader) = &self.leader else {
             return Ok(Vec::new());
         };
-        let leaders = in_groups(self.ask(leader, node).await?);
-        Ok(leaders.iter().map(|it| self.system.find_node(it)).collect())
+        let (response, variables) = self.send_as("leader", &leader.query, node).await?;
+        let answer = response.read(&leader.answer, &variables);
+        let find = |answer: &Value| -> Vec<_> {
+            let leaders = in_groups(answer.clone());
+            leaders.iter().map(|it| self.system.find_node(it)).collect()
+        };
+        let leaders = answer.as_ref().map(find).map_err(Clone::clone);
+        // A node may know no leader for a while, but the probe has not worked until one does.
+        let named = answer.and_then(|answer| match &leaders {
+            Ok(leaders) if leaders.iter().any(Option::is_some) => Ok(()),
+            _ => Err(response.unfit(&format!("`answer` is {answer:?}, which names no node"))),
+        });
+        self.note(&["leader"], node, &response, &named);
+        leaders
     }
 
     /// The leader according to most nodes. With several groups, that of the first one that has one.
@@ -215,17 +242,13 @@ impl Probes {
 
     /// For each group, the leader that each node reports.
     pub(crate) async fn votes(&self) -> Vec<Votes> {
-        let Some(leader) = &self.leader else {
-            return Vec::new();
-        };
-        let asked = self.system.nodes.iter().map(|node| self.ask(leader, node));
-        let answers = join_all(asked).await;
+        let asked = self.system.nodes.iter().map(|it| self.leaders_known_to(it));
+        let answers = self.system.nodes.iter().zip(join_all(asked).await);
         let mut groups: Vec<Votes> = Vec::new();
-        for (node, answer) in self.system.nodes.iter().zip(answers) {
-            let leaders = answer.map_or_else(|_| Vec::new(), in_groups);
+        // A node without an answer has no vote. The ledger has the reason.
+        for (node, leaders) in answers.filter_map(|(node, answer)| Some((node, answer.ok()?))) {
             groups.resize_with(groups.len().max(leaders.len()), Vec::new);
             for (votes, leader) in groups.iter_mut().zip(leaders) {
-                let leader = self.system.find_node(&leader);
                 votes.extend(leader.map(|leader| (node.name.clone(), leader.name.clone())));
             }
         }
@@ -278,7 +301,7 @@ impl Probes {
     }
 
     /// The metrics of a node. Those that the response lacks are omitted.
-    pub async fn gauges(&self, node: &Node) -> Result<BTreeMap<String, f64>, String> {
+    pub async fn gauges(&self, node: &Node) -> Result<BTreeMap<String, f64>, ProbeError> {
         Ok(self.status(node).await?.0)
     }
 
@@ -286,28 +309,65 @@ impl Probes {
     pub(crate) async fn status(
         &self,
         node: &Node,
-    ) -> Result<(BTreeMap<String, f64>, Value), String> {
+    ) -> Result<(BTreeMap<String, f64>, Value), ProbeError> {
         let Some((query, answers)) = &self.gauges else {
             return Ok(Default::default());
         };
-        let (_, context) = self.send(query, node).await?;
-        let numbers = answers.iter().filter_map(|(name, answer)| {
-            let number = f64::try_from(answer.eval(&context).ok()?).ok()?;
-            Some((name.clone(), number))
-        });
-        Ok((numbers.collect(), context))
+        let (response, context) = self.send_as("gauges", query, node).await?;
+        let mut numbers = BTreeMap::new();
+        for (name, answer) in answers {
+            let number = response.read(answer, &context).and_then(|value| {
+                let unfit = |_| response.unfit(&format!("{value:?} is no number"));
+                f64::try_from(value.clone()).map_err(unfit)
+            });
+            self.note(&["gauges", "answers", name], node, &response, &number);
+            numbers.extend(number.map(|it| (name.clone(), it)));
+        }
+        self.ledger.note(&["gauges"], &node.name, &Ok(()));
+        Ok((numbers, context))
     }
 
     /// A node's position in the log, and a hash of its data at that position. None if the system
     /// has no `state` probe.
-    pub async fn state(&self, node: &Node) -> Option<Result<(String, String), String>> {
-        let answer = self.ask(self.state.as_ref()?, node).await;
-        Some(answer.and_then(|answer| position_and_hash(&answer)))
+    pub async fn state(&self, node: &Node) -> Option<Result<(String, String), ProbeError>> {
+        let probe = self.state.as_ref()?;
+        let sent = self.send_as("state", &probe.query, node).await;
+        Some(sent.and_then(|(response, variables)| {
+            let answer = response.read(&probe.answer, &variables);
+            let state =
+                answer.and_then(|it| position_and_hash(&it).map_err(|why| response.unfit(&why)));
+            self.note(&["state"], node, &response, &state);
+            state
+        }))
     }
 
-    async fn ask(&self, probe: &CompiledProbe, node: &Node) -> Result<Value, String> {
-        let (_, variables) = self.send(&probe.query, node).await?;
-        probe.answer.eval(&variables)
+    /// Notes what a probe has made of a response.
+    fn note<T>(
+        &self,
+        path: &[&str],
+        node: &Node,
+        response: &Response,
+        result: &Result<T, ProbeError>,
+    ) {
+        self.ledger.note(path, &node.name, result);
+        if result.is_err() {
+            let what = format!("the probe `{}`", path[0]);
+            self.ledger.keep(what, &node.name, || response.whole());
+        }
+    }
+
+    /// Sends the probe with this key of the system file, and notes if there is no response.
+    async fn send_as(
+        &self,
+        key: &str,
+        query: &CompiledQuery,
+        node: &Node,
+    ) -> Result<(Response, Value), ProbeError> {
+        let sent = self.send(query, node).await;
+        if sent.is_err() {
+            self.ledger.note(&[key], &node.name, &sent);
+        }
+        sent
     }
 
     /// Sends a probe. Returns the response, and the variables for expressions over it.
@@ -315,7 +375,7 @@ impl Probes {
         &self,
         query: &CompiledQuery,
         node: &Node,
-    ) -> Result<(Response, Value), String> {
+    ) -> Result<(Response, Value), ProbeError> {
         let context = self.system.node_context(node);
         let sent = query.send(&self.system, &self.control, node, &context, TIMEOUTS);
         let response = sent.await?;

@@ -6,10 +6,14 @@ use std::time::Duration;
 use minijinja::value::Value;
 use ordeal_control::{Call, Control};
 
+use super::failures::ProbeError;
 use crate::definition::{Argument, Query};
 use crate::http::{Address, ask};
+use crate::template::Expr;
 use crate::template::request::CompiledRequest;
 use crate::{Node, System};
+
+const SHOWN_CHARS_MAX: usize = 300;
 
 #[derive(Debug)]
 pub(crate) enum CompiledQuery {
@@ -58,13 +62,18 @@ impl CompiledQuery {
         node: &Node,
         context: &Value,
         timeouts: Timeouts,
-    ) -> Result<Response, String> {
+    ) -> Result<Response, ProbeError> {
+        use ProbeError::{Mistake, Unanswered};
         match self {
-            Self::Http(..) if !node.has_known_address() => Err("its address is unknown".into()),
+            Self::Http(..) if !node.has_known_address() => {
+                Err(Unanswered("its address is unknown".into()))
+            }
             Self::Http(request, addresses) => {
                 let address = &addresses[&node.name];
-                let answer = ask(address, request.render(address, context)?, timeouts.http).await;
-                let answer = answer.map_err(|failure| format!("{address}: {failure}"))?;
+                let request = request.render(address, context).map_err(Mistake)?;
+                let answer = ask(address, request, timeouts.http).await;
+                let answer =
+                    answer.map_err(|failure| Unanswered(format!("{address}: {failure}")))?;
                 Ok(Response {
                     status: answer.status,
                     is_success: (200..300).contains(&answer.status),
@@ -73,12 +82,14 @@ impl CompiledQuery {
                 })
             }
             Self::Command(command) => {
-                let argv = system.engine.command(command, context)?;
-                let session = control.get(&node.name).ok_or("its host is unreachable")?;
+                let argv = system.engine.command(command, context).map_err(Mistake)?;
+                let session = control.get(&node.name);
+                let session =
+                    session.ok_or_else(|| Unanswered("its host is unreachable".into()))?;
                 let output = session
                     .attempt(Call::new(argv).limit(timeouts.command))
                     .await;
-                let output = output.map_err(|error| error.to_string())?;
+                let output = output.map_err(|error| Unanswered(error.to_string()))?;
                 Ok(Response {
                     status: output.code.unwrap_or(-1) as u16,
                     is_success: output.code == Some(0),
@@ -98,14 +109,36 @@ impl Response {
         minijinja::context! { status, json, text, ..context.clone() }
     }
 
-    /// The status and the start of the text, escaped for messages.
-    pub(crate) fn summary(&self) -> String {
-        let text = if self.stderr.trim().is_empty() {
-            &self.text
+    /// Evaluates an expression. It only has a mistake if it fails on a successful response.
+    pub(crate) fn read(&self, answer: &Expr, variables: &Value) -> Result<Value, ProbeError> {
+        answer.eval(variables).map_err(|why| self.unfit(&why))
+    }
+
+    /// The error for a response that does not give what a probe needs.
+    pub(crate) fn unfit(&self, why: &str) -> ProbeError {
+        let response = ordeal_yaml::source::shortened(self.summary(), 120);
+        let text = format!("{why}, for a response with {response}");
+        if self.is_success {
+            ProbeError::Mistake(text)
         } else {
-            &self.stderr
+            ProbeError::Unanswered(text)
+        }
+    }
+
+    /// The status and a part of the text, escaped for messages. A program's errors end with their cause, so their
+    /// end is shown.
+    pub(crate) fn summary(&self) -> String {
+        let errors = self.stderr.trim();
+        let text: String = if errors.is_empty() {
+            self.text.trim().chars().take(SHOWN_CHARS_MAX).collect()
+        } else {
+            let hidden = errors.chars().count().saturating_sub(SHOWN_CHARS_MAX);
+            errors.chars().skip(hidden).collect()
         };
-        let text: String = text.trim().chars().take(300).collect();
         format!("status {} and text {text:?}", self.status)
+    }
+
+    pub(crate) fn whole(&self) -> String {
+        format!("status {}\n{}{}", self.status, self.text, self.stderr)
     }
 }

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use minijinja::value::{Value, ValueKind};
 
-use super::Probes;
 use super::query::Timeouts;
+use super::{ProbeError, Probes};
 use crate::Node;
 
 /// The question is not repeated, so a busy node gets more time than for other probes.
@@ -19,7 +19,7 @@ const VERSION_CHARACTERS_MAX: usize = 200;
 impl Probes {
     /// The version that a node's server reports. None if the system has no `version` probe, or the
     /// node serves no clients.
-    pub async fn version(&self, node: &Node) -> Option<Result<String, String>> {
+    pub async fn version(&self, node: &Node) -> Option<Result<String, ProbeError>> {
         let probe = self
             .version
             .as_ref()
@@ -28,16 +28,17 @@ impl Probes {
         let sent = probe
             .query
             .send(system, &self.control, node, &context, TIMEOUTS);
-        Some(sent.await.and_then(|response| {
+        let version = sent.await.and_then(|response| {
             // The text of an error must not pass for a version.
             if !response.is_success {
-                return Err(format!("the response has {}", response.summary()));
+                let why = format!("the response has {}", response.summary());
+                return Err(ProbeError::Unanswered(why));
             }
-            let answer = probe.answer.eval(&response.variables(&context))?;
-            version_in(&answer).ok_or_else(|| {
-                format!("found no version in a response with {}", response.summary())
-            })
-        }))
+            let answer = response.read(&probe.answer, &response.variables(&context))?;
+            version_in(&answer).ok_or_else(|| response.unfit("found no version"))
+        });
+        self.ledger.note(&["version"], &node.name, &version);
+        Some(version)
     }
 }
 

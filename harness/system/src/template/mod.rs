@@ -105,6 +105,18 @@ impl Engine {
         Ok(owned)
     }
 
+    /// Fails if an expression calls a method. Unlike in Python, no value has any.
+    pub(crate) fn check_methods(&self, source: &str) -> Result<(), String> {
+        let compiled = self.environment.compile_expression(source);
+        match compiled.and_then(|it| it.eval(minijinja::context! { text => "", status => 200 })) {
+            Err(error) if error.kind() == ErrorKind::UnknownMethod => Err(format!(
+                "{}; values have no methods, so use a filter, as in `text | split(\".\")`",
+                describe(&error)
+            )),
+            _ => Ok(()),
+        }
+    }
+
     /// Compiles an expression if there is one.
     pub(crate) fn optional(
         &self,

@@ -121,7 +121,7 @@ impl Summary {
 }
 
 /// Shows the most important problem: a violation, then a failure of the harness, then an
-/// interruption, then a property that could not be decided, then missing coverage.
+/// interruption, then a property that could not be decided, then a gap, then missing coverage.
 fn banner(results: &Results, timeline: &Timeline, faults: &[FaultView]) -> Banner {
     if let Some(property) = results.first(Verdict::Invalid) {
         return Banner {
@@ -148,6 +148,13 @@ fn banner(results: &Results, timeline: &Timeline, faults: &[FaultView]) -> Banne
     }
     if let Some(property) = results.first(Verdict::Unknown) {
         return Banner::of_property("Unknown", property);
+    }
+    if let Some(gap) = results.decisive_gap() {
+        return Banner::new(
+            "Incomplete",
+            Verdict::Unknown,
+            format!("Ordeal could not use {gap}."),
+        );
     }
     let missed = results.missed_goals();
     let missed: Vec<&str> = missed.map(|goal| goal.name.as_str()).collect();
@@ -237,6 +244,9 @@ fn harness(results: &Results) -> Part {
             Some(_) if results.is_running => (Verdict::Unknown, "in progress".to_owned()),
             Some(when) => (Verdict::Unknown, format!("interrupted: {when}")),
             None => match results.figures.client_restarts as usize {
+                0 if results.decisive_gap().is_some() => {
+                    (Verdict::Unknown, many(results.gaps.len(), "gap"))
+                }
                 0 => (Verdict::Valid, "no errors".to_owned()),
                 restarts => (Verdict::Unknown, many(restarts, "client restart")),
             },

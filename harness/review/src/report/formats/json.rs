@@ -45,6 +45,8 @@ pub struct JsonReport {
     assertions: Vec<AssertionRecord>,
     /// The outcomes of the playbook's commands.
     commands: Vec<CommandRecord>,
+    /// What Ordeal could not read or do.
+    gaps: Vec<ordeal_store::verdict::Gap>,
     /// Failures of the harness itself.
     harness_errors: Vec<String>,
     /// The faults in order of time.
@@ -179,6 +181,7 @@ impl Report {
                 .collect(),
             assertions: results.assertions.clone(),
             commands: results.commands.clone(),
+            gaps: results.gaps.clone(),
             harness_errors: results.harness.errors.clone(),
             faults: faults.collect(),
             operations: Operations::new(&timeline.all),

@@ -81,6 +81,9 @@ impl Report {
             let problem = (!goal.met).then(|| (FAILURE, shortfall(goal)));
             suite.add("coverage", &goal.name, problem);
         }
+        for gap in results.gaps.iter().filter(|it| it.is_decisive()) {
+            suite.add("gaps", &gap.subject, Some((ERROR, gap.to_string())));
+        }
         let interrupted = results.interrupted.iter();
         let mut errors = results.harness.errors.clone();
         errors.extend(interrupted.map(|when| format!("interrupted: {when}")));

@@ -172,6 +172,7 @@ fn lint(
         }
     };
     for plan in plans {
+        plan.system.check_expressions()?;
         warn_of_late_entries(&plan);
         match context.place().check(&plan) {
             Err(error) if context.named_selector().is_some() => return Err(error),
