@@ -79,7 +79,7 @@ chores:
   vacuum: [[sh, /var/lib/ordeal/pg.sh, psql, -h, "{{ node.address }}", -p, "{{ port }}", -U, postgres, -c, "vacuum freeze registers, accounts, lists0"]]
   rewrite-table: [[sh, /var/lib/ordeal/pg.sh, psql, -h, "{{ node.address }}", -p, "{{ port }}", -U, postgres, -c, vacuum full registers]]
 
-promises: {nodes: [1], level: serializable, workloads: [append, register, bank]}
+promises: {nodes: [1], fails_over: false, level: serializable, workloads: [append, register, bank]}
 
 client:
   exec:

@@ -43,6 +43,7 @@ chores:
 #   fixed it: https://github.com/valkey-io/valkey/pull/4342
 # - 8.6.0: after a failed fsync, it refuses writes with MISCONF, by design: https://github.com/redis/redis/pull/8419
 promises:
+  fails_over: false
   documented: https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/
   nodes: [1]
   with: {appendfsync: always}

@@ -111,7 +111,7 @@ pub enum All {
     All,
 }
 
-/// A promise that writes succeed while no fault is active.
+/// A promise that writes succeed while no fault is active, or while a majority is connected.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Availability {
@@ -120,6 +120,17 @@ pub struct Availability {
     /// Kinds of faults during which the promise holds, too.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub despite: Vec<String>,
+    /// The promise holds whenever this is true of the cluster, whichever faults are active.
+    #[serde(default, rename = "while", skip_serializing_if = "Option::is_none")]
+    pub during: Option<While>,
+}
+
+/// A state of the cluster in which it must take writes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum While {
+    /// A majority of the voters run on working disks, and reach each other.
+    Majority,
 }
 
 /// Whether a run may have a kind of failure.

@@ -44,7 +44,7 @@ pub use cast::Cast;
 pub use commands::{TestCommand, Timing};
 pub use condition::Until;
 pub use entry::{Cue, FaultEntry, When};
-pub use expect::{Availability, Expect, ExpectedAssertions, MinimumOk, Required, Tolerance};
+pub use expect::{Availability, Expect, ExpectedAssertions, MinimumOk, Required, Tolerance, While};
 pub use faults::Faults;
 pub use lint::FAULTS_MAX;
 pub use lint::check_faults;

@@ -323,6 +323,13 @@ fn operations(playbook: &Playbook) -> Vec<&'static str> {
 }
 
 fn check_expect(playbook: &Playbook, at: &Cursor) -> Result<(), YamlError> {
+    if let Some(promise) = &playbook.expect.available
+        && promise.during.is_some()
+        && !promise.despite.is_empty()
+    {
+        let message = "`while: majority` holds during all faults; remove `despite`";
+        return Err(at.join("available").join("despite").error(message));
+    }
     let mut tolerated = playbook.expect.available.iter().flat_map(|it| &it.despite);
     if let Some(kind) = tolerated.find(|kind| !Fault::KINDS.contains(&kind.as_str())) {
         let known = list(Fault::KINDS);

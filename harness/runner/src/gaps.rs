@@ -1,8 +1,11 @@
 //! The gaps of a run: the probes and the logs that it could not read, and what has depended on them.
 
+use std::ops::Range;
+use std::time::Duration;
+
 use anyhow::Result;
 use ordeal_injector::agent::logs::LogDefect;
-use ordeal_playbook::{Cast, FaultEntry, Until};
+use ordeal_playbook::{Availability, Cast, FaultEntry, Until};
 use ordeal_store::verdict::{Gap, GapKind};
 use ordeal_system::{Deployment, ProbeError, ProbeFailure};
 
@@ -55,6 +58,23 @@ fn dependant(plan: &Plan, path: &[String]) -> Option<String> {
     };
     let entry = playbook.faults.iter().find(needs);
     entry.map(|it| format!("the fault `{}`", it.fault.kind()))
+}
+
+/// The longest period in which Ordeal did not run or could not reach a host, unless it is brief.
+pub(crate) fn of_contact(blind: &[Range<u64>], promise: Option<&Availability>) -> Option<Gap> {
+    const BRIEF: Duration = Duration::from_secs(5);
+    let period = blind.iter().max_by_key(|it| it.end - it.start)?;
+    let length = Duration::from_nanos(period.end - period.start);
+    let could_hide = promise.is_some_and(|it| length > it.within.0);
+    let [from, until] = [period.start, period.end].map(|it| it as f64 / 1e9);
+    let gap = Gap::new(
+        GapKind::Contact,
+        format!("the time from {from:.1} s to {until:.1} s"),
+        "it was suspended, or could not reach a host".into(),
+        "check this machine and its network, and run it again",
+    );
+    (could_hide || length > BRIEF)
+        .then(|| gap.needed_by(could_hide.then(|| "`expect.available`".into())))
 }
 
 /// A panic is only seen in the log, unless the daemon exits.

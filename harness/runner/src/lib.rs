@@ -49,6 +49,7 @@ use ordeal_checker::history::segments;
 use ordeal_control::Control;
 use ordeal_control::cluster::Cluster;
 use ordeal_control::operator_log;
+use ordeal_review::report::{Folder, log_since};
 use ordeal_system::{Deployment, Probes};
 
 pub use bench::{BenchFigures, BenchOptions, bench};
@@ -192,6 +193,7 @@ async fn execute(context: RunContext<'_>) -> Result<(RunRecord, Results)> {
     let figures = Figures {
         daemon_exits: seen.crashes.exits,
         gauges: seen.gauges,
+        stalls: seen.stalls,
         ..counts.figures(seconds)
     };
     if interrupted.is_none() && seen.errors.is_empty() {
@@ -225,7 +227,15 @@ async fn check(
     counts: &Counts,
     seen: &mut Observations,
 ) -> Vec<Property> {
-    let mut observed = seen.properties(&context.plan.loaded.playbook.expect, counts);
+    let logs = |node: &str, since_ns| {
+        let folder = Folder::new(
+            context.folder.path(),
+            record.clone(),
+            Results::unfinished(false),
+        );
+        log_since(&folder, node, since_ns)
+    };
+    let mut observed = seen.properties(&context.plan.loaded.playbook.expect, counts, &logs);
     let (path, parts) = (context.folder.path().to_owned(), record.parts.clone());
     if seen.why_unreliable().is_some() || !segments::exists(&path) {
         // What the nodes did wrong by themselves stands, even without working clients.

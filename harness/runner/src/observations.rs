@@ -3,10 +3,13 @@
 use std::time::Instant;
 
 use anyhow::Result;
+use ordeal_checker::Verdict;
 use ordeal_playbook::Expect;
-use ordeal_store::verdict::{FaultRecord, Gap, GaugeSeries, Property, excuses};
+use ordeal_store::record::Membership;
+use ordeal_store::verdict::{FaultRecord, Gap, GaugeSeries, Property, Resumed, Stall, excuses};
 
-use super::checks::{availability, crashes, recovery};
+use super::checks::{availability, crashes, recovery, stalls};
+use super::monitors::contact::Contacts;
 use super::plan::Plan;
 use super::tally::Counts;
 use super::{assertions, commands};
@@ -25,6 +28,9 @@ pub(super) struct Observations {
     /// The nodes that the system does not count as members at the end.
     pub(super) departed: Vec<String>,
     pub(super) gauges: GaugeSeries,
+    pub(super) members: Vec<Membership>,
+    pub(super) contacts: Contacts,
+    pub(super) stalls: Vec<Stall>,
     pub(super) crashes: crashes::Evidence,
     /// None if the run ended early.
     pub(super) recovery: Option<recovery::Observed>,
@@ -45,9 +51,10 @@ impl Observations {
             .ok()
     }
 
-    /// Adds what is only known when the run is over: the excuses, and the data that cannot be read.
+    /// Adds what is only known when the run is over: the excuses, the stalls, and the data that cannot be read.
     pub(super) fn settle(&mut self, plan: &Plan, counts: &Counts) {
         excuses::settle(&mut self.faults, &self.departed);
+        self.settle_progress(plan, counts);
         if let Some(observed) = &mut self.recovery {
             for unread in counts.readback.unread() {
                 let workload = plan.loaded.playbook.workloads[unread.workload].kind.name();
@@ -64,6 +71,29 @@ impl Observations {
         }
     }
 
+    fn settle_progress(&mut self, plan: &Plan, counts: &Counts) {
+        let silences = &counts.silences;
+        for fault in self.faults.iter_mut().filter(|it| it.is_effective()) {
+            let period = fault.start_ns..fault.end_ns.unwrap_or(u64::MAX);
+            fault.resumed = Some(Resumed {
+                writes_ms: silences.writes.resumed_after_ms(&period),
+                reads_ms: silences.reads.resumed_after_ms(&period),
+            });
+        }
+        let facts = stalls::Facts {
+            system: &plan.system,
+            faults: &self.faults,
+            exits: &self.crashes.exits,
+            members: &self.members,
+            contacts: &self.contacts,
+            silences,
+        };
+        let promise = plan.loaded.playbook.expect.available.as_ref();
+        self.stalls = stalls::find(&facts, promise);
+        let blind = stalls::blind_periods(&self.contacts, &self.faults);
+        self.gaps.extend(super::gaps::of_contact(&blind, promise));
+    }
+
     /// The reason why the history proves nothing about the system, if there is one.
     pub(super) fn why_unreliable(&self) -> Option<String> {
         let of_clients = self
@@ -73,15 +103,41 @@ impl Observations {
     }
 
     /// The properties that do not depend on the history.
-    pub(super) fn properties(&self, expect: &Expect, counts: &Counts) -> Vec<Property> {
+    pub(super) fn properties(
+        &self,
+        expect: &Expect,
+        counts: &Counts,
+        logs: stalls::Logs<'_>,
+    ) -> Vec<Property> {
         let mut properties = self.commands.properties.clone();
         properties.extend(self.assertions.iter().map(|it| it.property.clone()));
         properties.push(crashes::judge(expect.crashes, &self.crashes, &self.faults));
         properties.extend(self.invariants.clone());
         properties.extend(self.replicas.iter().flatten().cloned());
-        if let Some(promise) = &expect.available {
-            properties.push(availability::judge(promise, &counts.writes, &self.faults));
+        let promise = expect.available.as_ref();
+        let (promised, mut others): (Vec<&Stall>, _) = self
+            .stalls
+            .iter()
+            .partition(|it| stalls::is_promised(it, promise));
+        if let Some(promise) = promise {
+            let blind = stalls::blind_periods(&self.contacts, &self.faults);
+            let between_faults = availability::judge(promise, &counts.writes, &self.faults, &blind);
+            let is_decisive = promise.during.is_none()
+                && (between_faults.verdict == Verdict::Invalid || promised.is_empty());
+            others.retain(|_| !is_decisive || between_faults.verdict != Verdict::Invalid);
+            properties.push(if is_decisive {
+                between_faults
+            } else {
+                stalls::judge(promise, &promised, logs)
+            });
         }
+        // The property `recovery` tells of a cluster that never serves again.
+        let has_recovered = self
+            .recovery
+            .as_ref()
+            .is_none_or(|it| it.problems.is_empty());
+        others.retain(|it| it.has_ended || has_recovered);
+        properties.extend(stalls::report(&others, logs));
         let judge = |it| recovery::judge(expect.unrecovered, it, &self.crashes, &self.faults);
         properties.extend(self.recovery.as_ref().map(judge));
         properties

@@ -23,7 +23,7 @@ use super::ending::{Cause, Ending};
 use super::faults::injection::Injection;
 use super::faults::timetable::Timetable;
 use super::monitors::lifecycle::Monitor;
-use super::monitors::{gauges, membership_log, operator_actions};
+use super::monitors::{contact, gauges, membership_log, operator_actions};
 use super::observations::Observations;
 use super::recorder::Recorder;
 use super::recovery::{self, Recovery};
@@ -415,6 +415,7 @@ struct Load {
     working: Monitor<Clients>,
     commands: Repeating,
     gauges: Monitor<GaugeSeries>,
+    contact: Monitor<contact::Contacts>,
     showing: Monitor<()>,
 }
 
@@ -437,6 +438,7 @@ impl Load {
             working: Monitor::start(|stop| clients.run(Arc::clone(recording), pauses, stop)),
             commands: Repeating::start(context, recorder, deployed.assertions.as_ref())?,
             gauges: gauges::start(context, &deployed.probes, recorder),
+            contact: contact::start(deployed, recorder, context.plan.has_writers()),
             showing: Monitor::until_stopped(context.progress.show_counts(
                 &deployed.tally,
                 recorder,
@@ -455,6 +457,7 @@ impl Load {
         self.commands.stop();
         let clients = self.working.finish().await.context("a client panicked")?;
         self.showing.finish().await?;
+        seen.contacts = self.contact.finish().await?;
         seen.gauges = self.gauges.finish().await?;
         Ok((clients, self.commands))
     }
@@ -468,7 +471,7 @@ struct Watchers {
     exits: Monitor<Vec<DaemonExit>>,
     searches: Monitor<Vec<LogSearch>>,
     actions: Monitor<Vec<FaultRecord>>,
-    membership_log: Monitor<()>,
+    membership_log: Monitor<Vec<ordeal_store::record::Membership>>,
     syncing: Monitor<()>,
 }
 
@@ -526,7 +529,7 @@ impl Watchers {
         if let Some(invariants) = self.invariants {
             seen.invariants = Some(invariants.finish().await?);
         }
-        self.membership_log.finish().await?;
+        seen.members = self.membership_log.finish().await?;
         self.syncing.finish().await
     }
 }

@@ -1,5 +1,7 @@
 //! Checks a playbook's promise that writes succeed, unless a fault excuses their failure.
 
+use std::ops::Range;
+
 use ordeal_checker::Verdict;
 use ordeal_playbook::Availability;
 use ordeal_store::verdict::{
@@ -12,11 +14,12 @@ const SECOND_NS: u64 = 1_000_000_000;
 /// its requests time out together.
 const FAILED_SECONDS_MIN: usize = 3;
 
-/// `writes` has the outcomes of each second of the run.
+/// `writes` has the outcomes of each second of the run. In the `blind` periods, Ordeal could not reach the system.
 pub(crate) fn judge(
     promise: &Availability,
     writes: &[Outcomes],
     faults: &[FaultRecord],
+    blind: &[Range<u64>],
 ) -> Property {
     let others = faults
         .iter()
@@ -29,7 +32,10 @@ pub(crate) fn judge(
     for (second, outcomes) in (0..).zip(writes) {
         let time_ns = (second + 1) * SECOND_NS;
         let covers = |it: &&(_, &Excuse)| it.1.overlaps(second * SECOND_NS, time_ns - 1);
-        if outcomes.ok > 0 || certain.iter().any(|it| covers(&it)) {
+        let is_blind = blind
+            .iter()
+            .any(|it| it.start < time_ns && second * SECOND_NS < it.end);
+        if outcomes.ok > 0 || is_blind || certain.iter().any(|it| covers(&it)) {
             failed.clear();
         } else if outcomes.total() > 0 {
             failed.push((second, doubtful.iter().find(covers).map(|it| it.0)));
@@ -100,8 +106,9 @@ mod tests {
         let promise = Availability {
             within: Span::seconds(3),
             despite: vec!["partition".into()],
+            during: None,
         };
-        judge(&promise, &writes, &faults).verdict
+        judge(&promise, &writes, &faults, &[]).verdict
     }
 
     #[test]

@@ -10,5 +10,6 @@ pub mod program;
 pub(super) mod recovery;
 pub(super) mod replicas;
 pub mod scenes;
+pub(crate) mod stalls;
 #[cfg(test)]
 mod table;

@@ -57,8 +57,15 @@ fn cells(fault: &str, outcome: TurnOutcome, node: &str) -> Vec<String> {
         let promise = Availability {
             within: Span::seconds(3),
             despite: Vec::new(),
+            during: None,
         };
-        availability::judge(&promise, &(0..90).map(second).collect::<Vec<_>>(), &faults).verdict
+        availability::judge(
+            &promise,
+            &(0..90).map(second).collect::<Vec<_>>(),
+            &faults,
+            &[],
+        )
+        .verdict
     };
     let of_exit = |code: u8, second: u64| {
         let (node, log) = (node.to_owned(), String::new());

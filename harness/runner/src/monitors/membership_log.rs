@@ -9,7 +9,7 @@ use std::time::Duration;
 use ordeal_store::record::Membership;
 use ordeal_system::{Members, Probes};
 
-use super::lifecycle::Monitor;
+use super::lifecycle::{Monitor, stopped};
 use crate::RunContext;
 use crate::recorder::Recorder;
 
@@ -22,7 +22,7 @@ pub(crate) fn start(
     context: &RunContext<'_>,
     probes: &Arc<Probes>,
     recorder: &Arc<Recorder>,
-) -> Monitor<()> {
+) -> Monitor<Vec<Membership>> {
     let plan = context.plan;
     let members = Members::new(Arc::clone(&plan.system), Arc::clone(probes), None);
     let interval = if plan.members_change() && !plan.is_frugal {
@@ -32,12 +32,17 @@ pub(crate) fn start(
     };
     let (file, recorder) = (context.folder.file("members.jsonl"), Arc::clone(recorder));
     let members = members.ok().flatten();
-    Monitor::until_stopped(async move {
-        if let Some(members) = members
-            && let Err(error) = poll(&members, interval, &recorder, &file).await
-        {
-            tracing::warn!(%error, "cannot write members.jsonl");
+    Monitor::start(|stop| async move {
+        let mut seen = Vec::new();
+        if let Some(members) = members {
+            tokio::select! {
+                Err(error) = poll(&members, interval, &recorder, &file, &mut seen) => {
+                    tracing::warn!(%error, "cannot write members.jsonl");
+                }
+                () = stopped(stop) => {}
+            }
         }
+        seen
     })
 }
 
@@ -46,6 +51,7 @@ async fn poll(
     interval: Duration,
     recorder: &Recorder,
     file: &Path,
+    seen: &mut Vec<Membership>,
 ) -> std::io::Result<()> {
     let mut file = File::create(file)?;
     let mut last = Membership::default();
@@ -58,6 +64,7 @@ async fn poll(
                 voters: now.voters,
                 learners: now.learners,
             };
+            seen.push(last.clone());
             writeln!(file, "{}", serde_json::to_string(&last)?)?;
         }
         tokio::time::sleep(interval).await;

@@ -357,7 +357,7 @@ impl Plan {
     }
 
     /// True if some client sends operations other than reads.
-    pub(super) fn has_writers(&self) -> bool {
+    pub fn has_writers(&self) -> bool {
         let mut loads = self.loads().into_iter();
         loads.any(|it| it.readers < it.clients && it.load.kind.writes(it.load))
     }

@@ -5,7 +5,6 @@
 //! [`checks::recovery`](super::checks::recovery) judges what was seen.
 
 mod member;
-mod own_waits;
 mod pace;
 
 use std::sync::Arc;
@@ -21,8 +20,8 @@ use super::checks::recovery::{Ailment, Caveat, OVERLOADED, Observed, Problem};
 use super::recorder::Recorder;
 use super::tally::{Access, Unserved};
 use super::{Deployed, RunContext};
+use crate::monitors::own_waits::{OwnWaits, THREADS};
 use member::{Duty, Member, State};
-use own_waits::{OwnWaits, THREADS};
 
 /// Clients get at least this long to be served again, since they need time to reconnect.
 const SERVICE_TIME_MIN: Duration = Duration::from_secs(10);

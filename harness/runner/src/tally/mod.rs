@@ -5,6 +5,7 @@ mod duties;
 mod measurement;
 mod readback;
 mod service;
+pub(crate) mod silences;
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
@@ -21,6 +22,7 @@ pub(crate) use duties::Duties;
 pub(crate) use measurement::{Access, Measurement, Period};
 pub(crate) use readback::{Readback, Unread};
 pub(crate) use service::{Service, Unserved};
+use silences::Silences;
 
 /// Number of distinct errors that are counted separately.
 const ERRORS_MAX: usize = 32;
@@ -59,6 +61,7 @@ pub(crate) struct Counts {
     outcomes: BTreeMap<(Period, usize, String), Outcomes>,
     pub(crate) readback: Readback,
     pub service: Service,
+    pub(crate) silences: Silences,
     /// The errors with which conditional operations failed at once while the system was healthy, by index
     /// of the workload. Clients have their own words for a condition that does not hold.
     unmet_errors: BTreeMap<usize, Vec<String>>,
@@ -233,6 +236,7 @@ impl Counts {
         if self.period != Period::Final {
             self.count_write(time_ns, op);
             self.service.count(time_ns, error, &op);
+            self.silences.count(time_ns, line.key, error, &op);
         }
         if self.period != Period::Final && is_ok && f == "txn" {
             let contention = self.contention.entry(op.workload).or_default();
@@ -366,6 +370,8 @@ impl Counts {
             functions,
             latency: latencies.map(|(f, it)| (f.clone(), latency(it))).collect(),
             longest_outage_ms: self.longest_outage().as_secs_f64() * 1e3,
+            longest_write_outage_ms: Some(self.silences.writes.longest_ms()),
+            longest_read_outage_ms: Some(self.silences.reads.longest_ms()),
             recovery_ms: self.recovery().map(|it| it.as_secs_f64() * 1e3),
             client_restarts: self.client_ends,
             contention: (transactions > 0).then(|| contended as f64 / transactions as f64),

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use anyhow::Context as _;
+use ordeal_playbook::{Availability, While};
 use ordeal_runner::Plan;
 use ordeal_system::generator;
 use rand::{Rng, RngExt};
@@ -62,7 +63,26 @@ impl Hunter {
         }
     }
 
+    /// The next run of a stage. It must keep the system's promise of availability, unless it has one of its own.
     pub(super) fn draw(&mut self, stage: Stage) -> anyhow::Result<Option<Draw>> {
+        let mut drawn = self.draw_faults(stage)?;
+        if let Some(Draw { plan, .. }) = &mut drawn
+            && let Some(within) = plan.system.definition.promises.available_within
+            && plan.loaded.playbook.expect.available.is_none()
+            && self.grammar.is_some()
+            && plan.has_writers()
+        {
+            plan.loaded.playbook.expect.available = Some(Availability {
+                within,
+                despite: Vec::new(),
+                during: Some(While::Majority),
+            });
+            plan.loaded = plan.loaded.clone().written_again()?;
+        }
+        Ok(drawn)
+    }
+
+    fn draw_faults(&mut self, stage: Stage) -> anyhow::Result<Option<Draw>> {
         let drawn = match (stage, &self.grammar) {
             (Stage::Scenes, _) => self
                 .scenes

@@ -355,9 +355,10 @@ impl Launcher {
         }
         // A search reports only what it looks for.
         for exit in Failure::undecided(&results) {
-            self.progress.log(&format!(
-                "{name}: a daemon {exit}; `ordeal findings` lists it"
-            ));
+            let is_stall = exit.property() == ordeal_store::verdict::PROGRESS;
+            let who = if is_stall { "the system" } else { "a daemon" };
+            self.progress
+                .log(&format!("{name}: {who} {exit}; `ordeal findings` lists it"));
         }
         self.progress.phase("report");
         let remarked = self.services.iter().try_for_each(|it| it.end(&folder));

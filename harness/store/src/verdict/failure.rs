@@ -47,15 +47,18 @@ impl Failure {
         violated.flat_map(Failure::of_property).collect()
     }
 
-    /// The exits of a run that no fault explains and the playbook does not allow, but that prove no bug.
+    /// The exits and the stalls of a run that no fault explains and the playbook does not allow, but that prove no bug.
     pub fn undecided(results: &Results) -> Vec<Failure> {
         let open = results
             .properties
             .iter()
             .filter(|it| it.kind == PropertyKind::Crashes && it.verdict != Verdict::Valid);
-        let incidents = open.flat_map(|it| Incident::undecided(&it.report));
-        let failures = incidents.map(|incident| Failure {
-            property: CRASHES.into(),
+        let incidents = open.chain(results.stall()).flat_map(|property| {
+            let incidents = Incident::undecided(&property.report).into_iter();
+            incidents.map(move |it| (property, it))
+        });
+        let failures = incidents.map(|(property, incident)| Failure {
+            property: property.name.clone(),
             anomaly: None,
             broken: BTreeSet::new(),
             behaviour: Some(incident.behaviour),
@@ -272,7 +275,9 @@ impl Failure {
         let mut anomalies = property.report.anomalies.iter();
         let has = |name: &String| anomalies.any(|anomaly| anomaly.name == *name);
         (property.verdict == Verdict::Invalid
-            || (self.is_undecided && property.verdict == Verdict::Unknown))
+            || (self.is_undecided
+                && (property.verdict == Verdict::Unknown
+                    || property.kind == PropertyKind::Progress)))
             && property.name == self.property
             && self.anomaly.as_ref().is_none_or(has)
             && (self.behaviour.is_none() || self.incident(property).is_some())

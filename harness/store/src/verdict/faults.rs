@@ -73,6 +73,9 @@ pub struct FaultRecord {
     /// For a power cut: the files that lost most, as far as the hosts can tell.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub losses: Vec<Loss>,
+    /// How long the clients had to wait. None if the run did not store it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resumed: Option<Resumed>,
     /// For a fault on the leader: whether another node took over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leadership: Option<Leadership>,
@@ -101,6 +104,14 @@ impl Trigger {
             _ => None,
         }
     }
+}
+
+/// The time from the start of a fault until the end of the longest wait for an answer during it. Zero without such a wait,
+/// and None if it never ended.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Resumed {
+    pub writes_ms: Option<f64>,
+    pub reads_ms: Option<f64>,
 }
 
 /// What became of a turn.
@@ -217,6 +228,7 @@ impl FaultRecord {
             affected: None,
             unrelated_packets: None,
             losses: Vec::new(),
+            resumed: None,
             leadership: None,
             parts: BTreeMap::new(),
         }

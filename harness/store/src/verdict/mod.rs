@@ -21,6 +21,7 @@ mod goals;
 mod property;
 mod raft_rules;
 mod server_error;
+mod stalls;
 mod stored;
 mod words;
 
@@ -35,12 +36,15 @@ use serde::{Deserialize, Serialize};
 pub use assertions::{AssertionKind, AssertionRecord, AssertionResult, Evaluation};
 pub use commands::CommandRecord;
 pub use details::{Ground, Incident, NodeEvidence, Sighting};
-pub use faults::{Behaviour, Excuse, FaultRecord, Leadership, Settled, Trigger, TurnOutcome};
+pub use faults::{
+    Behaviour, Excuse, FaultRecord, Leadership, Resumed, Settled, Trigger, TurnOutcome,
+};
 pub use gaps::{Gap, GapKind};
 pub use goals::{Coverage, GoalKind};
 pub use property::{Property, PropertyKind, Violation};
 pub use raft_rules::RaftRule;
 pub use server_error::ServerError;
+pub use stalls::Stall;
 
 /// The kind of fault that an operator's command is recorded as.
 pub const BY_HAND: &str = "by hand";
@@ -97,6 +101,9 @@ pub const INVARIANTS: &str = "invariants";
 
 /// The name of the property that writes succeed as the playbook promises.
 pub const AVAILABILITY: &str = "availability";
+
+/// The name of the property that tells of a stall which the playbook does not forbid.
+pub const PROGRESS: &str = "progress";
 
 /// The name of the property that no assertion of a daemon, a client or a command fails.
 pub const ASSERTIONS: &str = "assertions";
@@ -159,6 +166,15 @@ pub struct Figures {
     pub response_time: BTreeMap<String, Latency>,
     pub gauges: GaugeSeries,
     pub longest_outage_ms: f64,
+    /// The longest time in which clients waited for a write, and none succeeded. None if the run did not store it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub longest_write_outage_ms: Option<f64>,
+    /// The same for reads.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub longest_read_outage_ms: Option<f64>,
+    /// The long times in which the cluster could have taken writes, and did not.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub stalls: Vec<Stall>,
     /// Time from the final heal until clients of every node succeeded again.
     pub recovery_ms: Option<f64>,
     /// The figures at the top of the run's report. None if the run did not store them.
@@ -282,6 +298,13 @@ impl Results {
     pub fn with_gaps(mut self, gaps: Vec<Gap>) -> Results {
         self.gaps.extend(gaps);
         self.decided()
+    }
+
+    /// The property of a long stall that the playbook does not forbid. The run can be valid, but is not shown as green.
+    pub fn stall(&self) -> Option<&Property> {
+        self.properties
+            .iter()
+            .find(|it| it.kind == PropertyKind::Progress)
     }
 
     /// The first gap that keeps the run from being valid.

@@ -53,6 +53,8 @@ pub enum PropertyKind {
     Invariants,
     /// Writes succeed as the playbook promises.
     Availability,
+    /// The cluster has stalled, which the playbook does not forbid.
+    Progress,
     /// No assertion of a daemon, a client or a command fails.
     Assertions,
     /// A command of the playbook passes.

@@ -35,6 +35,9 @@ pub struct Promises {
     /// The longest time in which it takes no write, although a majority of its voters reach each other.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub available_within: Option<Span>,
+    /// False if it takes no writes by design while a node is down or cut off, such as a primary with replicas.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fails_over: Option<bool>,
     /// Further faults that it must survive, written as in a playbook.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<serde_json::Value>,

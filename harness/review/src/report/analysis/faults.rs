@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ordeal_store::verdict::{BY_HAND, FaultRecord, Grudge, Outage, Trigger, TurnOutcome};
+use ordeal_store::verdict::{BY_HAND, FaultRecord, Grudge, Outage, Resumed, Trigger, TurnOutcome};
 use serde::{Deserialize, Serialize};
 
 use super::operation::Line;
@@ -28,6 +28,8 @@ pub(crate) struct FaultView {
     pub(crate) losses: Vec<String>,
     #[serde(skip)]
     pub(crate) trigger: Option<Trigger>,
+    #[serde(skip)]
+    pub(crate) resumed: Option<Resumed>,
     /// For a partition: which nodes drop whose packets, and which are left without a majority.
     pub grudge: Grudge,
     pub(crate) cut_off: BTreeSet<String>,
@@ -65,6 +67,7 @@ impl FaultView {
             action: fault.action.clone(),
             losses: fault.losses_in_words().collect(),
             trigger: fault.trigger.clone(),
+            resumed: fault.resumed,
             grudge: fault.grudge.clone(),
             start_ns: fault.start_ns,
             end_ns: fault.end_ns.unwrap_or(open_end_ns),

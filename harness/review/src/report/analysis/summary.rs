@@ -100,6 +100,7 @@ impl Summary {
         if !results.commands.is_empty() && timeline.total().total() == 0 {
             figures.retain(|figure| figure.name == "Duration");
         }
+        figures.extend(outage_figure(results));
         let reported = reported::figures(results).into_iter();
         figures.extend(reported.map(|(name, value, note)| Figure { name, value, note }));
         figures.push(fault_figure(faults));
@@ -168,6 +169,10 @@ fn banner(results: &Results, timeline: &Timeline, faults: &[FaultView]) -> Banne
     if results.verdict != Verdict::Valid {
         return Banner::new("Unknown", Verdict::Unknown, "No property was checked.");
     }
+    if let Some(stall) = results.stall() {
+        let reason = format!("No property was violated, but {}.", stall.reason);
+        return Banner::new("Valid, but stalled", Verdict::Unknown, reason);
+    }
     let runs: u64 = results.commands.iter().map(CommandRecord::total).sum();
     let work = match timeline.total().total() {
         0 if runs > 0 => many(runs as usize, "command run"),
@@ -216,6 +221,10 @@ fn properties(results: &Results) -> Part {
         ),
         _ if invalid > 0 => (Verdict::Invalid, format!("{invalid} of {all} violated")),
         _ if unknown > 0 => (Verdict::Unknown, format!("{unknown} of {all} undecided")),
+        _ if results.stall().is_some() => (
+            Verdict::Unknown,
+            format!("{} held, but writes stalled", many(all - 1, "property")),
+        ),
         _ => (Verdict::Valid, format!("{} held", many(all, "property"))),
     };
     part("Properties", "properties", verdict, status)
@@ -301,6 +310,24 @@ fn figures(timeline: &Timeline) -> Vec<Figure> {
         figure("Longest outage", duration_ns(outage_ns), since),
         figure("Duration", duration_ns(timeline.end_ns), String::new()),
     ]
+}
+
+/// Reads can go on while no write succeeds.
+fn outage_figure(results: &Results) -> Option<Figure> {
+    let figures = &results.figures;
+    let (writes_ms, reads_ms) = figures
+        .longest_write_outage_ms
+        .zip(figures.longest_read_outage_ms)?;
+    let time = |ms: f64| duration_ns((ms * 1e6) as u64);
+    (writes_ms > 0.0 || reads_ms > 0.0).then(|| Figure {
+        name: "Without writes",
+        value: time(writes_ms),
+        note: if reads_ms > 0.0 {
+            format!("at most; without reads {}", time(reads_ms))
+        } else {
+            "at most; reads went on".into()
+        },
+    })
 }
 
 fn contention_figure(results: &Results) -> Option<Figure> {

@@ -9,7 +9,7 @@ use base64::prelude::BASE64_STANDARD as BASE64;
 use minijinja::context;
 use minijinja::value::{Serde, Value};
 use ordeal_checker::Verdict;
-use ordeal_store::verdict::{Outcomes, Property};
+use ordeal_store::verdict::{Outcomes, Property, Resumed};
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 
@@ -213,7 +213,15 @@ fn fault_row(fault: &FaultView, timeline: &Timeline) -> Value {
             short((timeline.ok_between(start_ns, end_ns) * 1e9 / length_ns as f64).round())
         }
     };
+    let resumed = |of: fn(Resumed) -> Option<f64>| match fault.resumed.map(of) {
+        None => "–".to_owned(),
+        Some(None) => "never".to_owned(),
+        Some(Some(ms)) if ms > 0.0 => duration_ns((ms * 1e6) as u64),
+        Some(Some(_)) => "at once".to_owned(),
+    };
     context! {
+        writes => resumed(|it| it.writes_ms),
+        reads => resumed(|it| it.reads_ms),
         from => moment_ns(fault.start_ns),
         lasted => duration_ns(fault.end_ns - fault.start_ns),
         before => rate(fault.start_ns.saturating_sub(BEFORE_NS), fault.start_ns),

@@ -12,13 +12,13 @@ use std::time::Duration;
 const STARVED_WAIT: Duration = Duration::from_millis(10);
 
 /// The folder with the threads of this process.
-pub(super) const THREADS: &str = "/proc/self/task";
+pub(crate) const THREADS: &str = "/proc/self/task";
 
 /// For each thread, the nanoseconds that it has waited and the turns that it has had.
-pub(super) struct OwnWaits(BTreeMap<PathBuf, (u64, u64)>);
+pub(crate) struct OwnWaits(BTreeMap<PathBuf, (u64, u64)>);
 
 impl OwnWaits {
-    pub(super) fn read(threads: impl AsRef<Path>) -> OwnWaits {
+    pub(crate) fn read(threads: impl AsRef<Path>) -> OwnWaits {
         let threads = fs::read_dir(threads).into_iter().flatten().flatten();
         let waits = threads.filter_map(|thread| {
             let text = fs::read_to_string(thread.path().join("schedstat")).ok()?;
@@ -29,7 +29,7 @@ impl OwnWaits {
     }
 
     /// The average wait since an earlier reading, if it is long enough to cause timeouts.
-    pub(super) fn starvation_since(&self, earlier: &OwnWaits) -> Option<Duration> {
+    pub(crate) fn starvation_since(&self, earlier: &OwnWaits) -> Option<Duration> {
         let (mut waited_ns, mut turns) = (0, 0);
         for (thread, now) in &self.0 {
             let before = earlier.0.get(thread).unwrap_or(&(0, 0));

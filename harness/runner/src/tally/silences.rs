@@ -1,0 +1,354 @@
+//! The periods in which clients asked, and got no answer: for all writes, for all reads, and for the writes of each key.
+//!
+//! The memory grows with the number of these periods, and not with that of the operations.
+
+use std::collections::{BTreeMap, HashMap};
+use std::ops::Range;
+
+use super::measurement::{Access, Measurement, is_our_error};
+use ordeal_system::Outcome;
+
+/// A shorter wait for an answer is latency.
+const SILENCE_NS_MIN: u64 = 100_000_000;
+
+/// A node without any operation for this long is no longer being asked.
+const IDLE_NS: u64 = 5_000_000_000;
+
+/// Only silences of at least this length are kept once there are [`KEPT_MAX`], and for single keys.
+const LONG_NS: u64 = 1_000_000_000;
+const KEPT_MAX: usize = 10_000;
+const KEYS_MAX: usize = 1_000;
+const ERRORS_MAX: usize = 8;
+
+/// A key that is seldom written can fail a few times in a row by chance.
+const KEY_FAILURES_MIN: u64 = 20;
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Silence {
+    pub(crate) period: Range<u64>,
+    /// True if no answer has ended it.
+    pub(crate) is_open: bool,
+    /// By the index of the node: the periods in which it kept failing these operations.
+    pub(crate) asked: BTreeMap<usize, Vec<Range<u64>>>,
+    pub(crate) failures: u64,
+    pub(crate) errors: BTreeMap<String, u64>,
+    /// For each node whose last period can still grow, the end of its last operation of any kind.
+    active_ns: BTreeMap<usize, u64>,
+}
+
+impl Silence {
+    fn new(from_ns: u64) -> Silence {
+        Silence {
+            period: from_ns..from_ns,
+            is_open: true,
+            ..Silence::default()
+        }
+    }
+
+    pub(crate) fn length_ns(&self) -> u64 {
+        self.period.end - self.period.start
+    }
+
+    /// Notes any operation on a node.
+    fn keep_active(&mut self, node: usize, during: &Range<u64>) {
+        match self.active_ns.get_mut(&node) {
+            Some(last_ns) if during.start <= *last_ns + IDLE_NS => {
+                *last_ns = during.end.max(*last_ns)
+            }
+            _ => _ = self.active_ns.remove(&node),
+        }
+    }
+
+    /// Notes that a client has waited for a node.
+    fn add_wait(&mut self, node: usize, during: Range<u64>) {
+        self.keep_active(node, &during);
+        self.period = self.period.start.min(during.start)..self.period.end.max(during.end);
+        let periods = self.asked.entry(node).or_default();
+        match (self.active_ns.insert(node, during.end), periods.last_mut()) {
+            (Some(_), Some(last)) => *last = last.start.min(during.start)..last.end.max(during.end),
+            _ => periods.push(during),
+        }
+    }
+
+    fn add_failure(&mut self, node: usize, during: Range<u64>, error: &str) {
+        self.add_wait(node, during);
+        self.failures += 1;
+        if let Some(count) = self.errors.get_mut(error) {
+            *count += 1;
+        } else if self.errors.len() < ERRORS_MAX {
+            self.errors.insert(error.to_owned(), 1);
+        }
+    }
+}
+
+/// The silences of one kind of operation.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Series {
+    pub(crate) last_answer_ns: u64,
+    current: Option<Silence>,
+    ended: Vec<Silence>,
+}
+
+impl Series {
+    /// The part of an operation that came after the last answer.
+    fn unanswered(&self, op: &Measurement, time_ns: u64) -> Range<u64> {
+        op.invoked_ns.max(self.last_answer_ns).min(time_ns)..time_ns
+    }
+
+    fn fail(&mut self, time_ns: u64, op: &Measurement, error: &str) {
+        let during = self.unanswered(op, time_ns);
+        let current = self
+            .current
+            .get_or_insert_with(|| Silence::new(during.start));
+        current.add_failure(op.node, during, error);
+    }
+
+    fn answer(&mut self, time_ns: u64, op: &Measurement) {
+        let during = self.unanswered(op, time_ns);
+        self.last_answer_ns = self.last_answer_ns.max(time_ns);
+        let is_slow = during.end - during.start >= SILENCE_NS_MIN;
+        let Some(mut silence) = self
+            .current
+            .take()
+            .or(is_slow.then(|| Silence::new(during.start)))
+        else {
+            return;
+        };
+        silence.add_wait(op.node, during);
+        silence.is_open = false;
+        let least_ns = if self.ended.len() < KEPT_MAX {
+            SILENCE_NS_MIN
+        } else {
+            LONG_NS
+        };
+        self.ended
+            .extend((silence.length_ns() >= least_ns).then_some(silence));
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Silence> {
+        self.ended.iter().chain(&self.current)
+    }
+
+    pub(crate) fn longest_ms(&self) -> f64 {
+        self.all().map(Silence::length_ns).max().unwrap_or(0) as f64 / 1e6
+    }
+
+    /// The time from the start of a period until the end of the longest silence that overlaps it. Zero without one,
+    /// and None if that silence never ended.
+    pub(crate) fn resumed_after_ms(&self, period: &Range<u64>) -> Option<f64> {
+        let overlaps =
+            |it: &&Silence| it.period.start <= period.end && period.start < it.period.end;
+        let during = self
+            .all()
+            .filter(overlaps)
+            .filter(|it| it.length_ns() >= SILENCE_NS_MIN);
+        match during.max_by_key(|it| it.length_ns()) {
+            Some(silence) if silence.is_open => None,
+            Some(silence) => Some((silence.period.end - period.start) as f64 / 1e6),
+            None => Some(0.0),
+        }
+    }
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Silences {
+    pub(crate) writes: Series,
+    pub(crate) reads: Series,
+    /// The keys whose last write has failed, by workload.
+    failing: HashMap<(usize, String), Silence>,
+    of_keys: Vec<(String, Silence)>,
+    /// The node that acknowledged the last write.
+    last_writer: Option<usize>,
+}
+
+impl Silences {
+    pub(super) fn count(
+        &mut self,
+        time_ns: u64,
+        key: Option<&str>,
+        error: Option<&str>,
+        op: &Measurement,
+    ) {
+        let error = error.unwrap_or("unknown error");
+        // Such an answer neither shows that the system commits, nor that it does not.
+        let is_neutral = op.outcome != Outcome::Ok && (op.is_unmet || is_our_error(error));
+        if let Some(silence) = &mut self.writes.current {
+            silence.keep_active(op.node, &(op.invoked_ns..time_ns));
+            if is_neutral && op.access != Access::Read {
+                silence.active_ns.remove(&op.node);
+            }
+        }
+        if is_neutral {
+            return;
+        }
+        if let Some(key) = key.filter(|_| op.access != Access::Read) {
+            self.count_on_key(time_ns, key, error, op);
+        }
+        match (op.access, op.outcome) {
+            (Access::Read, Outcome::Ok) => self.reads.answer(time_ns, op),
+            (Access::Read, _) => self.reads.fail(time_ns, op, error),
+            (_, Outcome::Ok) => {
+                self.writes.answer(time_ns, op);
+                self.last_writer = Some(op.node);
+            }
+            _ => self.writes.fail(time_ns, op, error),
+        }
+    }
+
+    fn count_on_key(&mut self, time_ns: u64, key: &str, error: &str, op: &Measurement) {
+        let is_ok = op.outcome == Outcome::Ok;
+        // A conditional write can fail for its own reasons.
+        if (is_ok && self.failing.is_empty()) || (!is_ok && op.access != Access::Write) {
+            return;
+        }
+        let id = (op.workload, key.to_owned());
+        if is_ok {
+            if let Some(silence) = self.failing.remove(&id).filter(|it| self.is_of_its_key(it))
+                && self.of_keys.len() < KEPT_MAX
+            {
+                self.of_keys.push((
+                    id.1,
+                    Silence {
+                        is_open: false,
+                        ..silence
+                    },
+                ));
+            }
+            return;
+        }
+        if self.failing.len() >= KEYS_MAX && !self.failing.contains_key(&id) {
+            let is_kept = |it: &Silence| {
+                it.failures >= KEY_FAILURES_MIN || time_ns <= it.period.end + IDLE_NS
+            };
+            self.failing.retain(|_, silence| is_kept(silence));
+            if self.failing.len() >= KEYS_MAX {
+                return;
+            }
+        }
+        // The first failure may have begun before the key's last success.
+        let silence = self
+            .failing
+            .entry(id)
+            .or_insert_with(|| Silence::new(time_ns));
+        silence.add_failure(
+            op.node,
+            op.invoked_ns.max(silence.period.start).min(time_ns)..time_ns,
+            error,
+        );
+    }
+
+    /// False if the failures can be chance, or can come from replicas that take no writes.
+    fn is_of_its_key(&self, silence: &Silence) -> bool {
+        silence.failures >= KEY_FAILURES_MIN
+            && silence.length_ns() >= LONG_NS
+            && self
+                .last_writer
+                .is_some_and(|node| silence.asked.contains_key(&node))
+    }
+
+    /// The long silences of single keys, in order of their keys.
+    pub(crate) fn of_keys(&self) -> Vec<(&str, &Silence)> {
+        let open = self
+            .failing
+            .iter()
+            .map(|((_, key), silence)| (key.as_str(), silence));
+        let ended = self
+            .of_keys
+            .iter()
+            .map(|(key, silence)| (key.as_str(), silence));
+        let mut all: Vec<_> = ended
+            .chain(open.filter(|it| self.is_of_its_key(it.1)))
+            .collect();
+        all.sort_by_key(|(key, silence)| (*key, silence.period.start));
+        all
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+
+    pub(crate) const SECOND: u64 = 1_000_000_000;
+
+    /// Each node has a text with a character for each second, in which it gets five operations. `+` are writes of the
+    /// key `a` that succeed, `-` fail, `u` do not meet their condition, and `r` are reads. In `b`, the writes of the
+    /// key `b` fail, and those of `a` succeed.
+    pub(crate) fn silences(nodes: &[&str]) -> Silences {
+        let mut silences = Silences::default();
+        for tick in 0..5 * nodes[0].len() {
+            let time_ns = tick as u64 * SECOND / 5;
+            for (node, text) in nodes.iter().enumerate() {
+                let mut count = |key, access, outcome, is_unmet| {
+                    let op = Measurement {
+                        is_unmet,
+                        ..Measurement::example(access, outcome, node, time_ns)
+                    };
+                    silences.count(
+                        time_ns + 1,
+                        Some(key),
+                        (outcome != Outcome::Ok).then_some("timeout"),
+                        &op,
+                    );
+                };
+                match text.as_bytes()[tick / 5] {
+                    b'+' => count("a", Access::Write, Outcome::Ok, false),
+                    b'-' => count("a", Access::Write, Outcome::Info, false),
+                    b'u' => count("a", Access::Conditional, Outcome::Fail, true),
+                    b'r' => count("a", Access::Read, Outcome::Ok, false),
+                    b'b' => {
+                        count("a", Access::Write, Outcome::Ok, false);
+                        count("b", Access::Write, Outcome::Fail, false);
+                    }
+                    _ => {}
+                }
+            }
+        }
+        silences
+    }
+
+    #[test]
+    fn reads_do_not_end_a_silence_of_writes() {
+        let Silences { writes, reads, .. } = silences(&["+---++", "rrrrrr"]);
+        assert_eq!(
+            (writes.longest_ms().round(), reads.longest_ms()),
+            (3000.0, 0.0)
+        );
+        assert_eq!(
+            writes
+                .resumed_after_ms(&(SECOND..2 * SECOND))
+                .map(f64::round),
+            Some(3000.0)
+        );
+        assert_eq!(
+            writes.resumed_after_ms(&(5 * SECOND..6 * SECOND)),
+            Some(0.0)
+        );
+        assert_eq!(
+            silences(&["+--"])
+                .writes
+                .resumed_after_ms(&(SECOND..SECOND)),
+            None
+        );
+    }
+
+    #[test]
+    fn a_node_is_asked_until_it_is_left_alone_or_answers() {
+        for (seconds, periods) in [
+            ("+-rrrrrrr-", 1),
+            ("+-       -", 2),
+            ("+--u--", 2),
+            ("+-  -", 1),
+        ] {
+            let silences = silences(&[seconds]);
+            let asked = &silences.writes.all().next().unwrap().asked[&0];
+            assert_eq!(asked.len(), periods, "{seconds}");
+        }
+    }
+
+    #[test]
+    fn a_key_is_only_silent_if_it_fails_on_a_node_that_takes_writes() {
+        assert_eq!(silences(&["+bbbbbb"]).of_keys()[0].0, "b");
+        assert!(silences(&["+bb++++"]).of_keys().is_empty());
+        assert!(silences(&["+bbbbbb", "+++++++"]).of_keys().is_empty());
+    }
+}
