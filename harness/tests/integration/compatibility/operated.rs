@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::fixtures::{LATEST, THIRD};
+use super::fixtures::{FOURTH, LATEST, THIRD};
 use crate::support::{Lab, Run, built, repository, wait_until};
 
 #[test]
@@ -12,6 +12,7 @@ fn a_cluster_without_a_record_is_operated_and_upgraded_with_nothing_lost() {
 
 #[test]
 fn a_cluster_with_a_record_is_operated_and_upgraded_with_nothing_lost() {
+    operate(FOURTH);
     operate(LATEST);
 }
 

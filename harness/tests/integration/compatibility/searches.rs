@@ -4,7 +4,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use super::fixtures::{self, LATEST, THIRD};
+use super::fixtures::{self, FOURTH, LATEST, THIRD};
 use crate::support::{Lab, Run, assert_contains, read_json};
 use crate::ways::Site;
 
@@ -23,7 +23,7 @@ fn lab(commit: &str, summary: &str) -> Option<(Lab, Value)> {
 
 #[test]
 fn a_hunt_keeps_its_findings_and_goes_on() {
-    for commit in [THIRD, LATEST] {
+    for commit in [THIRD, FOURTH, LATEST] {
         resume_hunt(commit);
     }
 }
@@ -62,7 +62,13 @@ fn resume_hunt(commit: &str) {
 
 #[test]
 fn a_hunt_keeps_the_strikes_of_its_scenes() {
-    let Some((lab, stored)) = lab(LATEST, "scenes.json") else {
+    for commit in [FOURTH, LATEST] {
+        open_scenes(commit);
+    }
+}
+
+fn open_scenes(commit: &str) {
+    let Some((lab, stored)) = lab(commit, "scenes.json") else {
         return;
     };
     assert!(stored["stages"][0]["made"].as_u64() > Some(0));
@@ -74,8 +80,21 @@ fn a_hunt_keeps_the_strikes_of_its_scenes() {
 }
 
 #[test]
+fn a_hunt_is_as_far_in_its_first_pass_as_it_was() {
+    let Some((lab, stored)) = lab(LATEST, "pass.json") else {
+        return;
+    };
+    assert!(stored["pass"]["percent"].as_u64() > Some(0));
+    let line = "hunt --system /proc/self/cwd/staged.yaml --passes 1 --for 0s --labs 1 --store pass --json";
+    let opened = lab.ordeal(line).exits(2).json();
+    for pointer in ["/runs", "/behaviours", "/pass/name", "/pass/percent"] {
+        assert_eq!(opened.pointer(pointer), stored.pointer(pointer), "{pointer}");
+    }
+}
+
+#[test]
 fn a_sweep_keeps_its_findings_and_goes_on() {
-    for commit in [THIRD, LATEST] {
+    for commit in [THIRD, FOURTH, LATEST] {
         resume_sweep(commit);
     }
 }

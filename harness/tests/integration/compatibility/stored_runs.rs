@@ -6,7 +6,7 @@ use std::process::Command;
 use ordeal_control::journal;
 use serde_json::{Value, json};
 
-use super::fixtures::{self, COMMITS, LATEST, RELEASE, SECOND, THIRD};
+use super::fixtures::{self, COMMITS, FOURTH, LATEST, RELEASE, SECOND, THIRD};
 use crate::support::{Folder, Lab, Run, assert_contains, install, read, read_json};
 
 /// The ops of a JSONL history.
@@ -106,13 +106,47 @@ fn the_findings_point_to_the_unknown_runs_and_their_reasons() {
 
 #[test]
 fn a_known_finding_keeps_its_id_and_stays_known() {
-    let folder = fixtures::folder(LATEST);
-    let stored = read_json(&folder.join("findings.json"));
-    let listed = folder.ordeal("findings --check --json").exits(0).json();
-    assert_eq!(listed[0]["id"], stored[0]["id"]);
-    assert_eq!(listed[0]["state"], "known");
-    fs::remove_file(folder.join("ordeal-findings.yaml")).unwrap();
-    folder.ordeal("findings --check").exits(1);
+    for commit in [FOURTH, LATEST] {
+        let folder = fixtures::folder(commit);
+        let stored = read_json(&folder.join("findings.json"));
+        let listed = folder.ordeal("findings --check --json").exits(0).json();
+        assert_eq!(listed[0]["id"], stored[0]["id"]);
+        assert_eq!(listed[0]["state"], "known");
+        fs::remove_file(folder.join("ordeal-findings.yaml")).unwrap();
+        folder.ordeal("findings --check").exits(1);
+    }
+}
+
+#[test]
+fn triggers_losses_and_excuses_survive_a_recheck() {
+    let folder = fixtures::folder(&format!("{LATEST}/triggered"));
+    let run = fixtures::run(&folder, "triggered");
+    let stored = read_json(&folder.join(&run).join("results.json"));
+    let again = folder.ordeal(&format!("recheck {run} --json")).exits(1);
+    let again = again.json();
+    for (pointer, value) in leaves("/faults", &stored["faults"]) {
+        assert_eq!(again.pointer(&pointer), Some(value), "{pointer}");
+    }
+    let holds = |results: &Value| -> Vec<Value> {
+        let properties = results["properties"].as_array().expect("a list").iter();
+        properties.map(|it| json!([it["name"], it["verdict"]])).collect()
+    };
+    assert!(holds(&stored).iter().all(|it| holds(&again).contains(it)));
+    let report = folder.ordeal(&format!("report {run} --format markdown"));
+    assert_contains(&report.exits(0).stdout, &["fsync number 2", "512 bytes"]);
+    folder.ordeal(&format!("report {run} --upstream")).exits(0);
+}
+
+#[test]
+fn a_mapping_gives_the_verdict_that_it_gave() {
+    let folder = fixtures::folder(&format!("{LATEST}/mapping"));
+    let stored = read_json(&folder.join("report.json"));
+    let check = folder.ordeal("check carts.csv --mapping carts.yaml --json");
+    let report = check.exits(1).json();
+    for field in ["verdict", "model", "keys"] {
+        assert_eq!(report[field], stored[field], "{field}");
+    }
+    folder.ordeal("check carts.csv --mapping draft.yaml").exits(2);
 }
 
 #[test]
@@ -125,6 +159,8 @@ fn histories_are_read_whole() {
         (SECOND, "history.blocks"),
         (THIRD, "history.jsonl"),
         (THIRD, "history.blocks"),
+        (FOURTH, "history.jsonl"),
+        (FOURTH, "history.blocks"),
         (LATEST, "history.jsonl"),
         (LATEST, "history.blocks"),
     ] {
@@ -187,7 +223,7 @@ fn playbooks_system_files_and_client_programs_work() {
         return;
     };
     install("python3", "python3");
-    for commit in [RELEASE, SECOND, THIRD, LATEST] {
+    for commit in [RELEASE, SECOND, THIRD, FOURTH, LATEST] {
         fixtures::copy(commit, &lab.folder);
         lab.ordeal("playbook lint own/own-test.yaml").exits(0);
         lab.ordeal("try own/own.yaml").exits(0);
