@@ -7,6 +7,7 @@
 
 pub mod cluster;
 pub mod digest;
+pub mod jinja;
 pub mod journal;
 pub mod memory;
 pub mod names;

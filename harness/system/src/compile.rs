@@ -48,6 +48,19 @@ pub fn has_parameter(source: &Source, name: &str) -> bool {
         .is_ok_and(|it| it.parameters.contains_key(name))
 }
 
+/// Files on the hosts are named after the system.
+fn check_name(name: &str) -> Result<(), String> {
+    const BYTES_MAX: usize = 200;
+    let is_allowed = |it: char| it != '/' && !it.is_control();
+    if matches!(name, "" | "." | "..") || name.len() > BYTES_MAX || !name.chars().all(is_allowed) {
+        return Err(format!(
+            "files are named after the system, so its name has 1 to {BYTES_MAX} bytes, has no `/` and no \
+             control character, and is not `.` or `..`"
+        ));
+    }
+    Ok(())
+}
+
 /// Compiles a text that includes all that it extends.
 fn compile_merged(
     source: &Source,
@@ -60,6 +73,7 @@ fn compile_merged(
     let mut parameters = definition.parameters.clone();
     parameters.extend(definition.typed(with));
     let root = Cursor::root(source);
+    root.join("name").check(check_name(&definition.name))?;
     for (index, name) in definition.secrets.iter().enumerate() {
         let value = parameters.get(name).and_then(serde_json::Value::as_str);
         let value = value.ok_or("no string parameter has this name".into());

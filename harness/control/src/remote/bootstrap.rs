@@ -105,6 +105,23 @@ impl<'a> Login<'a> {
                 host: self.host.name.clone(),
                 user: self.user,
             }
+        } else if output.contains("must have a tty to run sudo") {
+            self.failure(format!(
+                "sudo has the setting `requiretty`; run this on the host as root: \
+                 echo 'Defaults:{} !requiretty' > /etc/sudoers.d/ordeal-tty",
+                self.user
+            ))
+        } else if output.contains("sudo: process ") && output.contains("unexpected status") {
+            self.failure(format!(
+                "sudo traces all that it starts (`log_subcmds` or `intercept`); run this on the host as root: \
+                 echo 'Defaults:{} !log_subcmds, !intercept' > /etc/sudoers.d/ordeal-trace",
+                self.user
+            ))
+        } else if output.contains("is not allowed to execute") {
+            self.failure(format!(
+                "sudoers does not let {} run `env` as root; allow ALL commands, without exceptions",
+                self.user
+            ))
         } else if output.trim().is_empty() {
             ControlError::no_shell(self.host, "the connection was closed")
         } else if output.contains("timeout") {

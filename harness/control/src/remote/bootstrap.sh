@@ -1,5 +1,7 @@
 # shellcheck shell=sh
 # Starts the agent, and asks for its program if the host does not have this build. Usage: PROGRAM BUILD
+# sudo may have set a stricter one, with which daemons that change their user cannot read their files.
+umask 022
 [ "$("$1" build installed 2>/dev/null </dev/null)" != "$2" ] || exec "$1" agent
 
 processor=$(uname -m) file=

@@ -11,14 +11,12 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD as BASE64;
 use minijinja::value::{Serde, Value};
 use minijinja::{Environment, Error, ErrorKind, Expression, Template, UndefinedBehavior};
+use ordeal_control::jinja;
 use ordeal_yaml::source::nearest;
 use self_cell::self_cell;
 
 use self::brackets::{Brackets, bracketed, unbracketed};
 use crate::definition::Argument;
-
-/// The maximum number of instructions per template or expression.
-const FUEL: u64 = 100_000;
 
 /// Compiles templates and expressions. The system's parameters are available in all of them.
 #[derive(Debug, Clone)]
@@ -49,14 +47,12 @@ impl Engine {
         parameters: &BTreeMap<String, serde_json::Value>,
         undefined: UndefinedBehavior,
     ) -> Engine {
-        let mut environment = Environment::new();
+        let mut environment = jinja::environment();
         if matches!(undefined, UndefinedBehavior::SemiStrict) {
             // Errors then name the undefined field, in release builds too.
             environment.set_debug(true);
         }
         environment.set_undefined_behavior(undefined);
-        environment.set_fuel(Some(FUEL));
-        environment.set_auto_escape_callback(|_| minijinja::AutoEscape::None);
         environment.add_filter("base64", |text: &str| BASE64.encode(text));
         environment.add_filter("unbase64", unbase64);
         environment.add_filter("bracketed", bracketed);
@@ -82,6 +78,7 @@ impl Engine {
         if !source.contains("{{") && !source.contains("{%") && !source.contains("{#") {
             return Ok(Text::Plain(source.to_owned()));
         }
+        jinja::check_template(source).map_err(|e| describe(&e))?;
         let borrowed = (Arc::clone(&self.environment), source.to_owned());
         let owned = OwnedTemplate::try_new(borrowed, |(environment, source)| {
             environment.template_from_str(source)
@@ -95,6 +92,7 @@ impl Engine {
 
     /// Compiles an expression. It may only use the variables in `names` and the parameters.
     pub(crate) fn expression(&self, source: &str, names: &[&str]) -> Result<Expr, String> {
+        jinja::check_expression(source).map_err(|e| describe(&e))?;
         let owned = Expr::try_new(Arc::clone(&self.environment), |it| {
             it.compile_expression_owned(source.to_owned())
         });
@@ -133,6 +131,7 @@ impl Engine {
 
     /// Renders a template that is needed only once and was checked before.
     pub(crate) fn render(&self, source: &str, context: &Value) -> Result<String, String> {
+        jinja::check_template(source).map_err(|e| describe(&e))?;
         let rendered = self.environment.render_str(source, context.clone());
         let rendered = rendered.map_err(|error| describe(&error))?;
         Ok(self.brackets.apply(rendered))
@@ -179,6 +178,7 @@ impl Engine {
 
     /// Evaluates an expression that is needed only once and was checked before.
     fn evaluate(&self, source: &str, context: &Value) -> Result<Value, String> {
+        jinja::check_expression(source).map_err(|e| describe(&e))?;
         let compiled = self.environment.compile_expression(source);
         let value = compiled.and_then(|expression| expression.eval(context.clone()));
         value.map_err(|error| describe(&error))

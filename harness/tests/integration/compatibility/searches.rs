@@ -85,10 +85,15 @@ fn a_hunt_is_as_far_in_its_first_pass_as_it_was() {
         return;
     };
     assert!(stored["pass"]["percent"].as_u64() > Some(0));
-    let line = "hunt --system /proc/self/cwd/staged.yaml --passes 1 --for 0s --labs 1 --store pass --json";
+    let line =
+        "hunt --system /proc/self/cwd/staged.yaml --passes 1 --for 0s --labs 1 --store pass --json";
     let opened = lab.ordeal(line).exits(2).json();
     for pointer in ["/runs", "/behaviours", "/pass/name", "/pass/percent"] {
-        assert_eq!(opened.pointer(pointer), stored.pointer(pointer), "{pointer}");
+        assert_eq!(
+            opened.pointer(pointer),
+            stored.pointer(pointer),
+            "{pointer}"
+        );
     }
 }
 

@@ -129,7 +129,9 @@ fn triggers_losses_and_excuses_survive_a_recheck() {
     }
     let holds = |results: &Value| -> Vec<Value> {
         let properties = results["properties"].as_array().expect("a list").iter();
-        properties.map(|it| json!([it["name"], it["verdict"]])).collect()
+        properties
+            .map(|it| json!([it["name"], it["verdict"]]))
+            .collect()
     };
     assert!(holds(&stored).iter().all(|it| holds(&again).contains(it)));
     let report = folder.ordeal(&format!("report {run} --format markdown"));
@@ -146,7 +148,9 @@ fn a_mapping_gives_the_verdict_that_it_gave() {
     for field in ["verdict", "model", "keys"] {
         assert_eq!(report[field], stored[field], "{field}");
     }
-    folder.ordeal("check carts.csv --mapping draft.yaml").exits(2);
+    folder
+        .ordeal("check carts.csv --mapping draft.yaml")
+        .exits(2);
 }
 
 #[test]

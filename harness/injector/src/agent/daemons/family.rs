@@ -35,6 +35,14 @@ impl Family {
         }
     }
 
+    /// What a daemon that has exited has left to this process, its parent.
+    pub(super) fn adopted(daemon: &Pidfile) -> Self {
+        let (mut family, all) = (Self::of(daemon), processes::all());
+        let children = all.iter().filter(|it| it.ppid as u32 == std::process::id());
+        family.known.extend(children.map(Process::of));
+        family
+    }
+
     pub(super) fn living(&mut self) -> Vec<Stat> {
         let is_own = |it: &Stat| {
             Some(it.pgrp) == self.group

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use parking_lot::Mutex;
 
-use crate::agent::host::{paths, poll, tools};
+use crate::agent::host::{paths, poll, processes, tools};
 
 /// Returns false if the user exists already.
 pub(crate) fn provide_user(user: &str) -> Result<bool> {
@@ -36,10 +36,21 @@ fn is_in_session() -> bool {
     })
 }
 
+fn is_traced_by_sudo() -> bool {
+    let tracer = procfs::process::Process::myself().and_then(|it| it.status());
+    let tracer = tracer.map(|it| processes::stat(it.tracerpid));
+    matches!(tracer, Ok(Some(it)) if it.comm == "sudo")
+}
+
 /// Moves the agent out of its login session, if systemd would kill its children at the logout.
 pub(crate) fn outlast() -> Result<()> {
     static IS_SAFE: Mutex<bool> = Mutex::new(false);
     let mut is_safe = IS_SAFE.lock();
+    ensure!(
+        *is_safe || !is_traced_by_sudo(),
+        "sudo traces all that it starts, so no daemon can outlast the login; turn off `log_subcmds` and \
+         `intercept` for this user in sudoers, as in `Defaults:USER !log_subcmds, !intercept`"
+    );
     let busctl = |words: &str| {
         tools::run(
             &["busctl"]
@@ -55,12 +66,16 @@ pub(crate) fn outlast() -> Result<()> {
         && paths::read(Path::new("/proc/1/comm"))? == "systemd\n"
         && busctl(asking).is_ok_and(|it| it.trim() == "b true")
     {
-        let moved = busctl(&format!(
-            "--quiet call org.freedesktop.systemd1 /org/freedesktop/systemd1 org.freedesktop.systemd1.Manager \
-             StartTransientUnit ssa(sv)a(sa(sv)) ordeal-{}.scope fail 1 PIDs au 1 {} 0",
-            paths::random_name(),
-            std::process::id()
-        ));
+        let move_with = |count: u8, more: &str| {
+            busctl(&format!(
+                "--quiet call org.freedesktop.systemd1 /org/freedesktop/systemd1 org.freedesktop.systemd1.Manager \
+                 StartTransientUnit ssa(sv)a(sa(sv)) ordeal-{}.scope fail {count} PIDs au 1 {}{more} 0",
+                paths::random_name(),
+                std::process::id()
+            ))
+        };
+        // Without this policy, one kill for lack of memory stops the whole scope. Before version 253, scopes have none.
+        let moved = move_with(2, " OOMPolicy s continue").or_else(|_| move_with(1, ""));
         ensure!(
             moved.is_ok() && poll(Duration::from_secs(15), || !is_in_session()),
             "cannot outlast the login; set KillUserProcesses=no in /etc/systemd/logind.conf"

@@ -7,12 +7,16 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{ExitStatus, Stdio};
 
 use anyhow::{Context, Result};
-use rustix::process::{Resource, getrlimit, setrlimit};
+use rustix::process::{self as unix, Resource, Signal, WaitOptions, getrlimit, setrlimit};
 
+use super::family::Family;
 use super::pidfile::Pidfile;
 use crate::agent::OWN_PROGRAM;
 use crate::agent::host::processes::Process;
 use crate::agent::host::{bell, paths, tools, volatile};
+
+const FORKED: &str = "ordeal: the program has exited and left processes in the background, which were killed. \
+    A daemon must stay in the foreground; give it its option for that, such as --foreground or --daemonize=no\n";
 
 fn this_process() -> Result<Process> {
     Process::with_id(std::process::id()).context("cannot read /proc")
@@ -49,7 +53,9 @@ pub(crate) fn run(pidfile: &str) -> Result<()> {
     supervise(&daemon, || {
         let (log, ..) = daemon.command()?;
         let from = daemon.record_start(&log)?;
-        let mut child = ordeal_sys::spawn::in_new_session(&mut tools::command(&[
+        // Some emulators cannot do this. Orphans are then only known by their environment.
+        let _ = unix::set_child_subreaper(Some(unix::getpid()));
+        let child = ordeal_sys::spawn::in_new_session(&mut tools::command(&[
             OWN_PROGRAM,
             "become",
             pidfile,
@@ -57,18 +63,41 @@ pub(crate) fn run(pidfile: &str) -> Result<()> {
         .spawn()?;
         let process = Process::with_id(child.id()).context("cannot read /proc")?;
         release_agent()?;
-        let status = child.wait()?;
-        if let (Some(line), Ok(mut log)) =
-            (last_words(status), File::options().append(true).open(&log))
-        {
+        let status = reap_until(process)?;
+        let is_expected = daemon.was_told(process, code_of(status));
+        let line = if status.success() && !is_expected && kill_orphans(&daemon) {
+            Some(FORKED.to_owned())
+        } else {
+            last_words(status)
+        };
+        if let (Some(line), Ok(mut log)) = (line, File::options().append(true).open(&log)) {
             // The disk may be full.
             let _ = log.write_all(line.as_bytes());
         }
-        if !daemon.was_told(process, code_of(status)) {
+        if !is_expected {
             daemon.record_exit(code_of(status), from..paths::size(&log))?;
         }
         Ok(())
     })
+}
+
+/// Waits for the daemon, and meanwhile for the orphans of its children.
+fn reap_until(daemon: Process) -> Result<ExitStatus> {
+    loop {
+        let ended = rustix::io::retry_on_intr(|| unix::wait(WaitOptions::empty()))?;
+        if let Some((_, status)) = ended.filter(|(id, _)| id.as_raw_pid() == daemon.pid) {
+            return Ok(ExitStatus::from_raw(status.as_raw()));
+        }
+    }
+}
+
+/// Returns whether the daemon had left any.
+fn kill_orphans(daemon: &Pidfile) -> bool {
+    let orphans = Family::adopted(daemon).freeze();
+    for orphan in &orphans {
+        orphan.signal(Signal::KILL);
+    }
+    !orphans.is_empty()
 }
 
 /// As in a shell: 128 plus the number of a signal.

@@ -10,7 +10,7 @@ use crate::agent::{layers, unsupported};
 use crate::{ClockRule, Rule};
 
 const LIST_TIME_SERVICES: &str = "systemctl list-units --plain --no-legend --state=active chrony.service chronyd.service \
-     systemd-timesyncd.service ntpsec.service ntp.service ntpd.service openntpd.service";
+     chronyd-restricted.service systemd-timesyncd.service ntpsec.service ntp.service ntpd.service openntpd.service";
 
 fn now_ms() -> i64 {
     host::unix_time().as_millis() as i64

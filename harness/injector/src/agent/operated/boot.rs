@@ -95,7 +95,7 @@ impl SetUnit {
         format!(
             "[Unit]\nDescription=A node that Ordeal has deployed\nWants=network-online.target\nAfter=network-online.target\n\
              RequiresMountsFor={mounts}\n\n\
-             [Service]\nType=oneshot\nRemainAfterExit=yes\nEnvironment=\"PATH={PATH}\" {home}\n\
+             [Service]\nType=oneshot\nRemainAfterExit=yes\nOOMPolicy=continue\nEnvironment=\"PATH={PATH}\" {home}\n\
              ExecStart={PROGRAM_PATH} boot {system}\nExecStop={PROGRAM_PATH} shutdown {system}\n\n\
              [Install]\nWantedBy=multi-user.target\n"
         )

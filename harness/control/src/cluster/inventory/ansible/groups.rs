@@ -11,6 +11,9 @@ pub(super) type Variables = BTreeMap<String, Value>;
 /// The maximum number of hosts in an inventory.
 pub(super) const HOSTS_MAX: usize = 10_000;
 
+/// The maximum length of a chain of groups that contain each other.
+const NESTING_MAX: usize = 100;
+
 pub(super) const ALL: &str = "all";
 pub(super) const UNGROUPED: &str = "ungrouped";
 
@@ -100,6 +103,20 @@ impl Groups {
             all.entry(host.clone()).or_default().extend(own.clone());
         }
         all
+    }
+
+    pub(super) fn check_nesting(&self) -> Result<(), String> {
+        let mut level: BTreeSet<&String> = self.by_name.keys().collect();
+        for _ in 0..=NESTING_MAX {
+            let groups = level.iter().filter_map(|name| self.by_name.get(*name));
+            let children: BTreeSet<&String> = groups.flat_map(|it| &it.children).collect();
+            // Only groups that contain themselves, and their children, are left for good.
+            if children == level {
+                return Ok(());
+            }
+            level = children;
+        }
+        Err(format!("groups are nested more than {NESTING_MAX} deep"))
     }
 
     /// The groups, sorted by depth, priority and name. The variables of later ones win.

@@ -61,6 +61,7 @@ impl Ansible {
                 }
             }
         };
+        groups.check_nesting()?;
         let templates = Templates::new(&groups, files::folder_of(path));
         Ok(Self {
             groups,

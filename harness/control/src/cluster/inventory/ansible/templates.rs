@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
 use minijinja::value::{Object, Serde, Value};
 use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior};
@@ -10,11 +12,13 @@ use serde_json::Value as Json;
 
 use super::groups::{ALL, Groups, Variables};
 use super::tree::VAULT;
+use crate::jinja;
 
 /// The maximum length of a chain of variables that refer to each other.
 const DEPTH_MAX: usize = 8;
-/// The maximum number of instructions per template.
-const FUEL: u64 = 100_000;
+/// The limits for all templates that one value needs.
+const RENDERINGS_MAX: usize = 10_000;
+const RENDERED_BYTES_MAX: usize = 16 << 20;
 
 /// The variables of all hosts.
 #[derive(Debug)]
@@ -29,14 +33,27 @@ struct Scope {
     templates: Arc<Templates>,
     host: Option<String>,
     depth: usize,
+    effort: Arc<Effort>,
+}
+
+/// What the evaluation of one value has taken so far.
+#[derive(Debug, Default)]
+struct Effort {
+    renderings: AtomicUsize,
+    bytes: AtomicUsize,
+}
+
+impl Effort {
+    fn is_too_much(&self) -> bool {
+        self.renderings.load(Relaxed) > RENDERINGS_MAX
+            || self.bytes.load(Relaxed) > RENDERED_BYTES_MAX
+    }
 }
 
 impl Templates {
     pub(super) fn new(groups: &Groups, folder: &Path) -> Arc<Self> {
-        let mut environment = Environment::new();
+        let mut environment = jinja::environment();
         environment.set_undefined_behavior(UndefinedBehavior::Strict);
-        environment.set_fuel(Some(FUEL));
-        environment.set_auto_escape_callback(|_| minijinja::AutoEscape::None);
         environment.add_function("lookup", lookup);
         let names = groups.by_name.keys().map(String::as_str).chain([ALL]);
         let members: BTreeMap<_, _> = names.map(|name| (name, groups.members(name))).collect();
@@ -63,13 +80,24 @@ impl Templates {
             templates: Arc::clone(self),
             host: Some(host.to_owned()),
             depth: 0,
+            effort: Arc::default(),
         };
-        let text = match scope.evaluate(value) {
+        let evaluated = scope.evaluate(value);
+        if scope.effort.is_too_much() {
+            return Err(format!(
+                "cannot evaluate {name}: it needs more than {RENDERINGS_MAX} templates, or more than {} MiB of text",
+                RENDERED_BYTES_MAX >> 20
+            ));
+        }
+        let text = match evaluated {
             Ok(Json::String(text)) => text,
             Ok(other) => other.to_string(),
             Err(error) => {
                 let why = error.kind();
-                return Err(format!("cannot evaluate {name}: {why} in {value}"));
+                return Err(format!(
+                    "cannot evaluate {name}: {why} in {:.200}",
+                    value.to_string()
+                ));
             }
         };
         if text.contains(VAULT) {
@@ -89,7 +117,11 @@ impl Scope {
                     depth: self.depth + 1,
                     ..self.clone()
                 });
-                self.templates.environment.render_str(text, inner)?.into()
+                jinja::check_template(text)?;
+                self.effort.renderings.fetch_add(1, Relaxed);
+                let rendered = self.templates.environment.render_str(text, inner)?;
+                self.effort.bytes.fetch_add(rendered.len(), Relaxed);
+                rendered.into()
             }
             Json::Array(items) => {
                 let items = items.iter().map(|item| self.evaluate(item));
@@ -114,7 +146,9 @@ impl Scope {
 
 impl Object for Scope {
     fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
-        let name = key.as_str().filter(|_| self.depth <= DEPTH_MAX)?;
+        let name = key
+            .as_str()
+            .filter(|_| self.depth <= DEPTH_MAX && !self.effort.is_too_much())?;
         let hosts = &self.templates.hosts;
         let Some(host) = &self.host else {
             return hosts.contains_key(name).then(|| self.of(Some(name)));
