@@ -13,10 +13,11 @@ use ordeal_yaml::source::{Document, Source};
 use serde_json::json;
 
 /// A playbook with every workload whose operations the system has, or else with these `programs`.
+/// Without a number of `nodes`, it has the smallest cluster of several that the system promises, or one node.
 pub fn plan(
     system: &str,
     set: &BTreeMap<String, String>,
-    nodes: usize,
+    nodes: Option<usize>,
     programs: &[PathBuf],
 ) -> anyhow::Result<Plan> {
     let file = &ordeal_system::former::follow(Path::new(system));
@@ -35,8 +36,16 @@ pub fn plan(
     if file.is_file() {
         Plan::check_system_with(file, &with).map_err(UsageError::wrap)?;
     }
-    let nodes = nodes_needed(&source, &with, nodes);
-    let system = compile(&source, &with, placeholders(nodes, nodes)).map_err(UsageError::wrap)?;
+    let with_at_least = |nodes| {
+        let nodes = nodes_needed(&source, &with, nodes);
+        compile(&source, &with, placeholders(nodes, nodes)).map_err(UsageError::wrap)
+    };
+    let mut system = with_at_least(nodes.unwrap_or(1))?;
+    let promised = system.definition.promises.nodes.iter().copied();
+    if let (None, Some(promised)) = (nodes, promised.filter(|it| *it > 1).min()) {
+        system = with_at_least(promised)?;
+    }
+    let nodes = system.nodes.len();
     check_parameters(&system.definition, &with).map_err(|(_, why)| UsageError(why))?;
     let mut loads = Vec::new();
     for file in programs {

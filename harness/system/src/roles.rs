@@ -138,7 +138,7 @@ impl System {
     }
 
     /// The node for the commands of `once`.
-    pub(crate) fn first_server(&self) -> &Node {
+    pub fn first_server(&self) -> &Node {
         &self.nodes[self.servers()[0]]
     }
 

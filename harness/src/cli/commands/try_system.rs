@@ -1,4 +1,4 @@
-//! `ordeal try`: tries every operation of a system, before a run.
+//! `ordeal try`: tries every operation and probe of a system, before a run.
 
 use std::path::PathBuf;
 
@@ -13,8 +13,9 @@ use crate::cli::{Context, Exit, UsageError};
 
 /// How much of a request or response to show, in characters.
 const SHOWN_MAX: usize = 400;
+const COLUMNS_MAX: u16 = 100;
 
-/// Start one node of a system, and show the request and the answer of each operation
+/// Start a system, and try each operation, each probe, a failover and a restart
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  \
     ordeal try my-system.yaml\n  \
@@ -22,7 +23,7 @@ const SHOWN_MAX: usize = 400;
     ordeal try etcd --set serializable=true\n  \
     ordeal try my-system.yaml --workload semaphore.py\n  \
     ordeal try my-system.yaml --json\n\n\
-    Exit codes: 0 every operation succeeded, 2 some did not, 3 a client or an answer is wrong.")]
+    Exit codes: 0 everything succeeded, 2 something did not, 3 a client, an answer or a probe is wrong.")]
 pub(super) struct Try {
     /// The system: a file, or the name of one that comes with ordeal
     system: String,
@@ -31,9 +32,9 @@ pub(super) struct Try {
     #[arg(long, value_name = "FILE")]
     workload: Vec<PathBuf>,
 
-    /// Start at least this many nodes, for a system that does not work alone
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=99))]
-    nodes: u8,
+    /// Start at least this many nodes [default: the smallest cluster in `promises.nodes`, or one node]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=99))]
+    nodes: Option<u8>,
 
     #[command(flatten)]
     set: Set,
@@ -41,17 +42,23 @@ pub(super) struct Try {
 
 impl Try {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
-        let plan = tryout::plan(
-            &self.system,
-            &self.set.values(),
-            self.nodes.into(),
-            &self.workload,
-        )?;
+        let plan_for =
+            |nodes| tryout::plan(&self.system, &self.set.values(), nodes, &self.workload);
+        let plan = plan_for(self.nodes.map(usize::from))?;
         context.place().check(&plan)?;
         let progress = Progress::new(context.json);
         let tried = Launcher::scope(&context.place(), [&plan], false, progress, |launcher| {
             let (cluster, progress) = (&launcher.cluster, &launcher.progress);
-            let plan = plan.clone().on(cluster).map_err(UsageError::wrap)?;
+            let plan = match plan.clone().on(cluster) {
+                Err(_) if self.nodes.is_none() && cluster.hosts.len() < plan.system.nodes.len() => {
+                    progress.log(
+                        "the cluster is smaller than `promises.nodes`, so no failover is tried",
+                    );
+                    plan_for(Some(1))?.on(cluster)
+                }
+                placed => placed,
+            };
+            let plan = plan.map_err(UsageError::wrap)?;
             let logs = tempfile::tempdir()?;
             launcher.block_on(try_operations(&plan, cluster, logs.path(), progress))
         });
@@ -67,22 +74,19 @@ impl Try {
     }
 }
 
-fn text(tried: &[TriedOperation]) -> comfy_table::Table {
-    let mut table = table(["", "operation", "sent", "received", "outcome"]);
+fn text(tried: &[TriedOperation]) -> String {
+    let mut table = table(["", "tried", "result"]);
+    table.set_width(table.width().unwrap_or(COLUMNS_MAX).min(COLUMNS_MAX));
     for one in tried {
         let mark = if one.is_ok { "✓" } else { "✗" };
-        let outcome = match &one.problem {
-            Some(problem) => format!("{}: {problem}", one.outcome),
-            None => one.outcome.clone(),
-        };
         let short = |text: &str| shortened(text.to_owned(), SHOWN_MAX);
-        table.add_row([
-            mark,
-            &format!("{}: {}", one.workload, one.operation),
-            &short(&one.exchange.sent),
-            &short(&one.exchange.received),
-            &short(&outcome),
-        ]);
+        let mut lines = vec![short(&one.outcome)];
+        lines.extend(one.problem.clone());
+        for (sign, text) in [('>', &one.exchange.sent), ('<', &one.exchange.received)] {
+            lines.extend((!text.is_empty()).then(|| format!("{sign} {}", short(text))));
+        }
+        let what = format!("{}: {}", one.workload, one.operation);
+        table.add_row([mark, &what, &lines.join("\n")]);
     }
-    table
+    table.trim_fmt()
 }

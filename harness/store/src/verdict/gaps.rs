@@ -74,15 +74,20 @@ impl Gap {
     pub fn is_decisive(&self) -> bool {
         self.needed_by.is_some()
     }
+
+    /// The file and the line. Reports are sent to others, so this has the file's name and not its path.
+    pub fn place(&self) -> String {
+        let name = self.file.as_ref().and_then(|it| it.file_name());
+        let line = self.line.map(|it| format!(":{it}")).unwrap_or_default();
+        format!("{}{line}", name.unwrap_or_default().display())
+    }
 }
 
-/// Reports are sent to others, so this has the file's name and not its path.
 impl fmt::Display for Gap {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.subject)?;
-        if let Some(name) = self.file.as_ref().and_then(|it| it.file_name()) {
-            let line = self.line.map(|it| format!(":{it}")).unwrap_or_default();
-            write!(f, " ({}{line})", name.display())?;
+        if self.file.is_some() {
+            write!(f, " ({})", self.place())?;
         }
         if let Some(needed_by) = &self.needed_by {
             write!(f, ", which {needed_by} needs")?;

@@ -32,7 +32,10 @@ pub fn check_parameters(
         } else {
             let known = || definition.parameters.keys().map(String::as_str);
             let hint = nearest(name, known()).map_or_else(
-                || format!("expected one of {}", known().collect::<Vec<_>>().join(", ")),
+                || match known().collect::<Vec<_>>().join(", ") {
+                    none if none.is_empty() => "it has no `parameters`".into(),
+                    all => format!("expected one of {all}"),
+                },
                 |near| format!("did you mean `{near}`?"),
             );
             format!("unknown parameter `{name}` for the system `{system}`; {hint}")

@@ -145,7 +145,7 @@ impl Deployment {
     }
 
     /// Waits for something that needs a node's daemon, unless that exits.
-    async fn while_running(
+    pub async fn while_running(
         &self,
         node: &Node,
         waiting: impl Future<Output = Result<(), String>>,

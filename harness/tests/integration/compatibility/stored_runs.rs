@@ -134,7 +134,7 @@ fn triggers_losses_and_excuses_survive_a_recheck() {
             .collect()
     };
     assert!(holds(&stored).iter().all(|it| holds(&again).contains(it)));
-    let report = folder.ordeal(&format!("report {run} --format markdown"));
+    let mut report = folder.ordeal(&format!("report {run} --format markdown"));
     assert_contains(&report.exits(0).stdout, &["fsync number 2", "512 bytes"]);
     folder.ordeal(&format!("report {run} --upstream")).exits(0);
 }
@@ -143,7 +143,7 @@ fn triggers_losses_and_excuses_survive_a_recheck() {
 fn a_mapping_gives_the_verdict_that_it_gave() {
     let folder = fixtures::folder(&format!("{LATEST}/mapping"));
     let stored = read_json(&folder.join("report.json"));
-    let check = folder.ordeal("check carts.csv --mapping carts.yaml --json");
+    let mut check = folder.ordeal("check carts.csv --mapping carts.yaml --json");
     let report = check.exits(1).json();
     for field in ["verdict", "model", "keys"] {
         assert_eq!(report[field], stored[field], "{field}");

@@ -1,4 +1,6 @@
-//! Tries every operation of a system, to see if its system file and its client are correct.
+//! Tries every operation and probe of a system, to see if its system file and its client are correct.
+
+mod cluster;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -24,6 +26,7 @@ const OPERATIONS_MAX: u64 = 100;
 /// An operation that was tried: the first successful one of its kind, or else the last.
 #[derive(Debug, Serialize)]
 pub struct TriedOperation {
+    /// The kind of a workload, `probe`, or `cluster` for a failover and a restart.
     pub workload: &'static str,
     pub operation: String,
     pub exchange: Exchange,
@@ -50,16 +53,25 @@ pub async fn try_operations(
 ) -> Result<Vec<TriedOperation>> {
     let control = Arc::new(Control::connect(&plan.hosts_of(cluster)).await?);
     let deployment = Deployment::new(Arc::clone(&plan.system), Arc::clone(&control))?;
-    let probes = Probes::new(Arc::clone(&plan.system), control).map_err(anyhow::Error::msg)?;
+    let probes = Probes::new(Arc::clone(&plan.system), Arc::clone(&control));
+    let probes = Arc::new(probes.map_err(anyhow::Error::msg)?);
     let trying = async {
         progress.phase("deploy");
         let deployed = deployment.up(&probes).await;
         deployed.context("cannot deploy the system")?;
-        let mut tried = Vec::new();
+        progress.phase("try the probes");
+        let probed = cluster::probes(plan, &probes).await?;
+        let leader = probes.leader().await;
+        let servers = plan.system.servers();
+        let server = servers.iter().find(|at| Some(&plan.system.nodes[**at].name) == leader.as_ref());
+        let (server, mut tried) = (*server.unwrap_or(&servers[0]), Vec::new());
         for planned in plan.loads() {
             progress.phase(&format!("try {}", planned.load.kind.name()));
-            tried.extend(try_workload(plan, planned, logs).await?);
+            tried.extend(try_workload(plan, planned, server, logs).await?);
         }
+        tried.extend(probed);
+        progress.phase("try a restart");
+        tried.extend(cluster::restart(plan, &control, &deployment, &probes).await?);
         Ok(tried)
     };
     let tried = trying.await;
@@ -70,6 +82,7 @@ pub async fn try_operations(
 async fn try_workload(
     plan: &Plan,
     planned: PlannedLoad<'_>,
+    server: usize,
     logs: &Path,
 ) -> Result<Vec<TriedOperation>> {
     let kind = planned.load.kind;
@@ -79,7 +92,7 @@ async fn try_workload(
         .slots()
         .next()
         .context("the workload has no client")?;
-    let mut connection = client.connect(slot.number, plan.system.servers()[0]);
+    let mut connection = client.connect(slot.number, server);
     let shared = Shared::default();
     let started = kind.start(planned.context(slot, &shared), logs).await;
     started.map_err(anyhow::Error::msg)?;
