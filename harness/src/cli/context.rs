@@ -93,7 +93,7 @@ impl Context {
     }
 
     pub(super) fn open_finding(&self, id: &str) -> anyhow::Result<Finding> {
-        let known = Known::read(&Known::file()).map_err(UsageError::wrap)?;
+        let known = Known::read(&Known::file(&self.store)).map_err(UsageError::wrap)?;
         let (all, _) = findings::of_store(&self.store, &known)?;
         let named = all
             .into_iter()

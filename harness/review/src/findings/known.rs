@@ -96,9 +96,19 @@ impl Default for Known {
 }
 
 impl Known {
-    pub fn file() -> PathBuf {
-        let named = std::env::var_os("ORDEAL_FINDINGS").filter(|it| !it.is_empty());
-        named.map_or_else(|| "ordeal-findings.yaml".into(), PathBuf::from)
+    /// The list in the current folder, or else the nearest one above a store. A new one goes into the current folder.
+    pub fn file(stored: &Path) -> PathBuf {
+        const NAME: &str = "ordeal-findings.yaml";
+        if let Some(named) = std::env::var_os("ORDEAL_FINDINGS").filter(|it| !it.is_empty()) {
+            return named.into();
+        }
+        let stored = std::path::absolute(stored).unwrap_or_default();
+        // A store can come from elsewhere, and has no say in what is known.
+        let folders = [Path::new("")]
+            .into_iter()
+            .chain(stored.ancestors().skip(1));
+        let existing = folders.map(|it| it.join(NAME)).find(|it| it.exists());
+        existing.unwrap_or_else(|| NAME.into())
     }
 
     /// Empty if there is no such file.

@@ -320,7 +320,7 @@ pub fn group<'a>(all: impl IntoIterator<Item = &'a Occurrence>, known: &Known) -
         })?;
         let is_common = |kind: &&String| own.iter().all(|it| it.faults.contains(kind));
         Some(Finding {
-            title: title(example, needs),
+            title: title(namesake(example, &own), needs),
             system: example.system.clone(),
             state: example.state(entry),
             verdict: example.failure.verdict(),
@@ -385,6 +385,17 @@ fn note_companions(findings: &mut [Finding]) {
         let others = of_run[&it.example.run].iter().filter(|id| **id != it.id);
         it.only_with = others.filter(is_in_all).cloned().collect();
     }
+}
+
+/// One with the title that most runs have. Those that shrink or retest another have no say, unless there are only such.
+fn namesake<'a>(example: &'a Occurrence, all: &[&'a Occurrence]) -> &'a Occurrence {
+    let mut votes: BTreeMap<&String, (usize, &Occurrence)> = BTreeMap::new();
+    for it in all.iter().filter(|it| it.origin.is_none()) {
+        votes.entry(&it.title).or_insert((0, it)).0 += 1;
+    }
+    let candidates = votes.into_values();
+    let chosen = candidates.max_by_key(|(count, it)| (*count, it.title == example.title));
+    chosen.map_or(example, |(_, it)| it)
 }
 
 fn title(Occurrence { failure, title, .. }: &Occurrence, needs: &Kinds) -> String {

@@ -278,3 +278,23 @@ fn a_retest_belongs_to_its_finding_whatever_else_came_before_the_violation() {
     all[1].origin = Some("day-1".into());
     assert_eq!(group(&all, &Known::default())[0].runs, ["day-1", "day-2"]);
 }
+
+#[test]
+fn a_finding_is_named_after_most_of_its_runs_and_not_after_a_shrunk_one() {
+    let named = |day, title: &str, is_shrunk: bool| Occurrence {
+        title: title.into(),
+        has_recipe: is_shrunk,
+        origin: is_shrunk.then(|| "day-1".into()),
+        ..seen(day, None, &[])
+    };
+    let all = [
+        named(1, "stale", false),
+        named(2, "lost", false),
+        named(3, "stale", false),
+        named(4, "lost", true),
+        named(5, "lost", true),
+    ];
+    let finding = group(&all, &Known::default()).remove(0);
+    assert_eq!(finding.title, "stale, without faults");
+    assert_eq!(finding.example.run, "day-5");
+}

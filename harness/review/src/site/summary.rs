@@ -72,7 +72,12 @@ pub(super) fn runs(store: &Path) -> Result<Vec<RunSummary>> {
 
 pub(super) fn findings(runs: &[RunSummary]) -> Result<Vec<Finding>> {
     let all = runs.iter().flat_map(|it| &it.occurrences);
-    Ok(group(all, &Known::read(&Known::file())?))
+    let store = runs.first().and_then(|it| {
+        let depth = Path::new(&it.run).components().count();
+        it.folder.path().ancestors().nth(depth)
+    });
+    let file = Known::file(store.unwrap_or(Path::new("")));
+    Ok(group(all, &Known::read(&file)?))
 }
 
 impl RunSummary {

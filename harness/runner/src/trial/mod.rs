@@ -63,7 +63,9 @@ pub async fn try_operations(
         let probed = cluster::probes(plan, &probes).await?;
         let leader = probes.leader().await;
         let servers = plan.system.servers();
-        let server = servers.iter().find(|at| Some(&plan.system.nodes[**at].name) == leader.as_ref());
+        let server = servers
+            .iter()
+            .find(|at| Some(&plan.system.nodes[**at].name) == leader.as_ref());
         let (server, mut tried) = (*server.unwrap_or(&servers[0]), Vec::new());
         for planned in plan.loads() {
             progress.phase(&format!("try {}", planned.load.kind.name()));

@@ -103,6 +103,30 @@ impl Failing {
         }
     }
 
+    /// Only the faults that struck the nodes that have failed, before they did.
+    pub(super) fn on_failed_nodes(&self) -> Option<Candidate> {
+        let (nodes, mut turns) = (
+            self.failure.nodes(&self.results),
+            self.results.faults.clone(),
+        );
+        turns.retain(|it| it.targets.iter().any(|node| nodes.contains(node)));
+        let symptom = self.failure.proven_after(&self.results);
+        let struck = struck_until(&turns, symptom.unwrap_or(Duration::MAX));
+        let what = format!("with only the faults on {}", nodes.join(", "));
+        let candidate = self.candidate(what, |it| it.faults.keep(|at| struck.contains(&at)));
+        candidate.filter(|_| !struck.is_empty())
+    }
+
+    /// Faults that strike at once, not at an event. None if one of them needs the event to find its target.
+    pub(super) fn without_triggers(&self) -> Option<Candidate> {
+        self.candidate("without triggers", |playbook| {
+            let whens = playbook.faults.iter_mut().map(|it| &mut it.when);
+            for when in whens.filter(|it| it.event().is_some() && it.until.is_none()) {
+                (when.after, when.watch, when.within) = (None, None, None);
+            }
+        })
+    }
+
     /// The run without all that came after the first symptom, and with less and less left out before it.
     pub(super) fn ends(&self) -> Vec<Candidate> {
         distinct([1, 2, 4, 8, usize::MAX].into_iter().filter_map(|acts| {

@@ -104,11 +104,13 @@ pub fn shrink(
             failure,
         },
     };
+    search.narrow(Vec::from_iter(search.smallest.on_failed_nodes()))?;
     search.shorten()?;
     let shortened = search.smallest.clone();
     search.remove_faults()?;
     search.narrow(search.smallest.lighter())?;
     let unhalved = search.smallest.clone();
+    search.narrow(Vec::from_iter(search.smallest.without_triggers()))?;
     search.halve()?;
     let (failed, repeated) = search.make_reliable([unhalved, shortened])?;
     let Failing {

@@ -352,7 +352,7 @@ impl Summary {
         let Some(store) = folder.parent().filter(|_| !self.findings.is_empty()) else {
             return Ok(());
         };
-        let (of_store, _) = findings::of_store(store, &Known::read(&Known::file())?)?;
+        let (of_store, _) = findings::of_store(store, &Known::read(&Known::file(store))?)?;
         for own in &mut self.findings {
             let name = own
                 .run

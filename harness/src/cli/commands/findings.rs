@@ -60,7 +60,7 @@ enum Action {
 
 impl Findings {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
-        let file = Known::file();
+        let file = Known::file(&context.store);
         let read = || Known::read(&file).map_err(UsageError::wrap);
         match self.action {
             None => list(context, &read()?, self.check),

@@ -136,7 +136,7 @@ impl Hunt {
             },
             last_pass: self.passes.map(|it| Pass::ALL[usize::from(it) - 1]),
             known: self.known.clone(),
-            listed: Known::read(&Known::file())
+            listed: Known::read(&Known::file(&context.store))
                 .map_err(UsageError::wrap)?
                 .into(),
         };

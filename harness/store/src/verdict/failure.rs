@@ -243,6 +243,12 @@ impl Failure {
         Some(property)
     }
 
+    /// The nodes that have failed in a run. Empty if only the history shows the failure.
+    pub fn nodes(&self, results: &Results) -> Vec<String> {
+        let evidence = self.evidence(results);
+        evidence.iter().flat_map(Property::nodes).cloned().collect()
+    }
+
     pub fn property(&self) -> &str {
         &self.property
     }

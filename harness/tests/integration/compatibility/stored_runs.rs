@@ -112,6 +112,9 @@ fn a_known_finding_keeps_its_id_and_stays_known() {
         let listed = folder.ordeal("findings --check --json").exits(0).json();
         assert_eq!(listed[0]["id"], stored[0]["id"]);
         assert_eq!(listed[0]["state"], "known");
+        let elsewhere = Folder::new();
+        let mut check = elsewhere.ordeal("findings --check --store");
+        check.arg(folder.join("store")).exits(0);
         fs::remove_file(folder.join("ordeal-findings.yaml")).unwrap();
         folder.ordeal("findings --check").exits(1);
     }

@@ -48,9 +48,6 @@ pub(crate) struct FaultView {
     /// True if it can destroy data that a node has synced.
     #[serde(skip)]
     pub(crate) harms_data: bool,
-    /// True if it is known to have discarded unsynced writes.
-    #[serde(skip)]
-    pub(crate) has_lost_writes: bool,
 }
 
 impl FaultView {
@@ -76,7 +73,6 @@ impl FaultView {
             healed: fault.healed,
             may_have_acted: fault.outcome() == TurnOutcome::Uncertain,
             harms_data: !fault.strain().keeps_synced_data(),
-            has_lost_writes: !fault.losses.is_empty(),
             ..Self::default()
         }
     }

@@ -11,7 +11,7 @@ use crate::report::Report;
 use crate::report::text::{clip, count, duration_ns, many};
 
 const LINES_MAX: usize = 6;
-const LINE_BYTES_MAX: usize = 280;
+const LINE_BYTES_MAX: usize = 400;
 
 /// One line of the story of an invalid run.
 #[derive(Clone, Debug, Serialize, JsonSchema)]
@@ -48,9 +48,15 @@ pub(crate) fn of(report: &Report) -> Vec<Event> {
             "The clients began. No fault came before the failure.".into(),
         ));
     } else if faults.len() > room {
-        // The last one always stays, and so do those whose damage lasts.
-        let last = faults[faults.len() - 1].number;
-        faults.sort_by_key(|it| (it.number == last, it.harms_data, it.number));
+        // Those on the nodes that have failed stay first, then the last one, then those whose damage lasts.
+        let (last, results) = (faults[faults.len() - 1].number, report.results());
+        let failed = Failure::all(results).into_iter();
+        let failed: Vec<String> = failed.flat_map(|it| it.nodes(results)).collect();
+        faults.sort_by_key(|it| {
+            let is_on_failed = failed.iter().any(|node| it.affects(node));
+            let lasts = it.harms_data || !it.losses.is_empty();
+            (is_on_failed, it.number == last, lasts, it.number)
+        });
         let others: Vec<_> = faults.drain(..=faults.len() - room).collect();
         let kinds: std::collections::BTreeSet<&str> = others.iter().map(|it| &*it.kind).collect();
         let text = format!(
@@ -58,7 +64,8 @@ pub(crate) fn of(report: &Report) -> Vec<Event> {
             many(others.len(), "fault"),
             Vec::from_iter(kinds).join(", ")
         );
-        events.push(done(others[0].start_ns, text));
+        let first_ns = others.iter().map(|it| it.start_ns).min();
+        events.push(done(first_ns.unwrap_or(0), text));
     }
     events.extend(faults.iter().map(|it| done(it.start_ns, plainly(it))));
     events.sort_by_key(|it| (it.time_ns, it.is_symptom));
@@ -75,7 +82,8 @@ fn plainly(fault: &FaultView) -> String {
     let what = match (&*fault.kind, fault.outage) {
         ("partition", _) => format!("The network was split for {lasted}: {what}"),
         ("kill", _) => format!("Ordeal killed {nodes}"),
-        ("power-cut", _) if fault.has_lost_writes => {
+        ("stop", _) => format!("Ordeal stopped {nodes}"),
+        ("power-cut", _) if !fault.losses.is_empty() => {
             format!("{nodes} lost power, and with it unsynced writes")
         }
         ("power-cut", _) => format!("{nodes} lost power"),
@@ -90,11 +98,9 @@ fn plainly(fault: &FaultView) -> String {
         (fault.outage == Some(Outage::Down) && fault.healed)
             .then(|| format!("; restart after {lasted}"))
     };
-    format!(
-        "{what}{}{}.",
-        moment.unwrap_or_default(),
-        restart.unwrap_or_default()
-    )
+    let losses = (!fault.losses.is_empty()).then(|| format!(" {}.", fault.losses.join("; ")));
+    let details = [moment, restart, Some(".".into()), losses];
+    what + &details.into_iter().flatten().collect::<String>()
 }
 
 /// The failure of a server, in the server's own words.

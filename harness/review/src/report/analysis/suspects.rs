@@ -92,10 +92,10 @@ fn sentences(
     let (mut sentences, mut kinds, mut harmful) = (Vec::new(), BTreeSet::new(), 0);
     let mut rest: BTreeMap<&str, BTreeSet<usize>> = BTreeMap::new();
     let (lossy, others): (Vec<&FaultView>, Vec<_>) =
-        faults.iter().partition(|it| it.has_lost_writes);
+        faults.iter().partition(|it| !it.losses.is_empty());
     for (position, &fault) in lossy.iter().chain(&others).enumerate() {
         let is_harmless_twin =
-            !fault.has_lost_writes && lossy.iter().any(|it| it.kind == fault.kind);
+            fault.losses.is_empty() && lossy.iter().any(|it| it.kind == fault.kind);
         harmful += usize::from(fault.harms_data);
         let is_new = kinds.insert(&fault.kind);
         if is_new
@@ -171,7 +171,7 @@ mod tests {
     #[test]
     fn the_power_cut_that_lost_data_comes_first() {
         let mut faults = faults("power-cut power-cut power-cut");
-        faults[2].has_lost_writes = true;
+        faults[2].losses = vec!["n1 lost 9 bytes of /log".into()];
         faults[2].description = "n1 lost 9 bytes of /data/log".into();
         assert_eq!(
             since_write(0, 9 * SECOND, &faults),
