@@ -32,6 +32,27 @@ fn descriptions(hosts: &Hosts) -> String {
 }
 
 #[test]
+fn a_partition_is_healed_in_a_table_that_iptables_cannot_list() {
+    let Some(hosts) = Hosts::up(&[Trait::Nft]) else {
+        return;
+    };
+    hosts.sh_on_each(
+        "nft flush ruleset; nft 'table ip filter { chain INPUT { type filter hook input priority 0; \
+         ct state established,related accept; }; }'",
+    );
+    let rules = || hosts.sh("n1", "nft list ruleset").exits(0).stdout;
+    let cut = playbook(
+        NODE,
+        "2s",
+        "[{partition: {shape: groups, groups: [[n1], [n2, n3]]}, at: 0s, for: 1s}]",
+    );
+    hosts.run(&cut, "hosts.yaml").exits(0);
+    assert_eq!(faults(&hosts)[0]["healed"], true);
+    assert_contains(&rules(), &["ct state established,related accept"]);
+    assert!(!rules().contains("ORDEAL"), "{}", rules());
+}
+
+#[test]
 fn a_partition_cuts_peers_on_a_second_card_that_the_inventory_does_not_name() {
     let Some(hosts) = Hosts::up(&[Trait::TwoNics]) else {
         return;

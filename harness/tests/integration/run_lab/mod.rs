@@ -4,10 +4,12 @@
 mod client_hosts;
 mod clients;
 mod crashes;
+mod gaps;
 mod hunt;
 mod leader;
 mod reported;
 mod restarts;
+mod stalls;
 mod sweep;
 mod upstream;
 mod verdicts;
