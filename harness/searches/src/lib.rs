@@ -21,6 +21,8 @@ pub mod launcher;
 mod page;
 mod promises;
 pub mod rediscovery;
+#[cfg(test)]
+mod reference;
 pub mod retest;
 pub mod shrink;
 pub mod sweep;

@@ -152,6 +152,7 @@ fn search_of(subject: &Subject, names: &[String]) -> Result<Search> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::reference;
 
     fn lab() -> Place {
         Place {
@@ -197,6 +198,21 @@ mod tests {
                 .to_string()
                 .contains("crashes")
         );
+    }
+
+    #[test]
+    fn a_seed_keeps_its_scenarios_and_recordings() {
+        let digest = reference::digest("standard", |system, seed| {
+            let found = |names: &[String]| search(system, &BTreeMap::new(), seed, names, &lab());
+            let fixed = found(&["all".into()]).unwrap();
+            let mut plans = found(&["sweep".into()]).unwrap().sweeps;
+            plans.extend(fixed.plans);
+            plans.push(crate::tryout::plan(system, &BTreeMap::new(), 3, &[]).unwrap());
+            let dropped = serde_json::to_string(&fixed.dropped).unwrap();
+            let lines = plans.iter().map(reference::describe);
+            lines.chain([dropped]).collect()
+        });
+        assert_eq!(digest, "ea7dd76a70e61a7a");
     }
 
     #[test]

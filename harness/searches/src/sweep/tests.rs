@@ -6,11 +6,12 @@ use ordeal_injector::crash::{Access, Change, Effect, Kind, Recording};
 use ordeal_runner::rebuilt::{Symptom, Trouble};
 use serde_json::json;
 
-use super::order;
 use super::outcomes::{Attempts, Entry, Outcome, Outcomes, causes};
 use super::points::{self, Model, Point};
 use super::strip::{self, Mark};
+use super::{order, playbooks};
 use crate::timeline::{Lookup, Timeline, Write};
+use crate::{Place, reference};
 
 /// Each write takes 100 ns: it is sent, makes four calls, and is acknowledged. The folder is never synced.
 fn timeline(writes: usize) -> Timeline {
@@ -334,4 +335,40 @@ fn outcomes_are_read_again_and_a_passing_run_does_not_clear_a_failed_state() {
     let all = Outcomes::open(&file, 2).unwrap().all;
     assert!(all[0].outcome().is_none() && all[1].trouble().is_some() && all[1].proof().is_none());
     assert!(Outcomes::open(&file, 1).is_err());
+}
+
+#[test]
+fn a_seed_keeps_its_recording_and_its_runs_with_faults() {
+    let mut timeline = timeline(2);
+    timeline.steps[0].time_ns = -1;
+    let models = <Model as clap::ValueEnum>::value_variants();
+    let mut points = points(&timeline, models);
+    // Only real runs strike a single node.
+    for point in points.iter_mut().step_by(2) {
+        point.is_on_one_node = true;
+        point.contents = None;
+    }
+    let place = Place {
+        selector: "lab".into(),
+        store: "store".into(),
+    };
+    let digest = reference::digest("sweep", |system, seed| {
+        let base = playbooks::of_system(system, [].into(), None, seed).unwrap();
+        let recorded = playbooks::recording(base.clone(), &place).unwrap();
+        let mut lines = [&base, &recorded].map(reference::describe).to_vec();
+        for (point, attempt) in points.iter().flat_map(|it| [(it, 0), (it, 1), (it, 2)]) {
+            // The files of this recording are outside the data folders of shipped systems.
+            if point.model == Model::Damage && recorded.system.definition.data != ["/var/db"] {
+                continue;
+            }
+            let (plan, at) = playbooks::with_fault(&recorded, &timeline, point, attempt).unwrap();
+            lines.push(format!("{at} {}", reference::describe(&plan)));
+            if point.model == Model::Error && attempt == 0 {
+                let harmless = playbooks::without_error(&plan, at).unwrap();
+                lines.push(reference::describe(&harmless));
+            }
+        }
+        lines
+    });
+    assert_eq!(digest, "fd4b2a59d635f1a6");
 }

@@ -5,6 +5,7 @@ use ordeal_yaml::units::Span;
 
 use super::super::reach::Reach;
 use super::*;
+use crate::reference;
 
 fn grammar(system: &str, set: &[(&str, &str)]) -> Grammar {
     let set = set.iter().map(|(name, it)| ((*name).into(), (*it).into()));
@@ -285,4 +286,31 @@ fn steering_aims_at_more_pairs_of_situation_and_fault() {
 fn a_system_that_need_not_survive_kills_gets_no_overlapping_restarts() {
     let has_restarts = |system| grammar(system, &[]).fault_kinds().any(|it| it == "restart");
     assert!(has_restarts("etcd") && !has_restarts("galera"));
+}
+
+#[test]
+fn a_seed_keeps_its_basics_and_episodes() {
+    let digest = reference::digest("grammar", |system, seed| {
+        let mut subject = Subject::find(system, &BTreeMap::new(), seed).unwrap();
+        let mut lines = Vec::new();
+        for (hosts, episodes) in [("", 40), ("a b c d e", 8)] {
+            subject.hosts = hosts.split_whitespace().map(str::to_owned).collect();
+            let (grammar, dropped) = Grammar::new(&subject).unwrap();
+            lines.push(serde_json::to_string(&dropped).unwrap());
+            let mut plans = vec![grammar.largest().unwrap()];
+            let mut random = ordeal_system::generator::random(seed, "test", 0);
+            for number in 0..grammar.basics() {
+                plans.push(grammar.basic(number, &mut random).unwrap());
+            }
+            for number in 0..episodes {
+                let order = order(number, 1 + number % 3);
+                let (plan, outline) = grammar.run(order, &Reach::default(), &mut random).unwrap();
+                lines.push(json!([outline.starts, outline.end, outline.aims]).to_string());
+                plans.push(plan);
+            }
+            lines.extend(plans.iter().map(reference::describe));
+        }
+        lines
+    });
+    assert_eq!(digest, "548dac7b65f38730");
 }

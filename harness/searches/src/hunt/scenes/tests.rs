@@ -1,6 +1,7 @@
 use ordeal_injector::Call;
 
 use super::*;
+use crate::reference;
 
 fn scenes(system: &str, shard: (usize, usize)) -> Scenes {
     let subject = Subject::find(system, &BTreeMap::new(), 1).unwrap();
@@ -152,4 +153,65 @@ fn the_node_has_a_way_for_every_scene_but_the_upgrade() {
         matches!(&lacking[..], [only] if only.starts_with("scene upgrade: needs")),
         "{lacking:?}"
     );
+}
+
+/// The steps of a rehearsal with each kind of call, and a stored step with a message.
+fn varied_steps(part: &str, messages: &[String]) -> Vec<Step> {
+    let mut timeline = Timeline::default();
+    timeline.nodes = vec!["n1".into()];
+    let calls = [
+        (Call::Fsync, "log"),
+        (Call::Write, "log"),
+        (Call::Create, "snap"),
+        (Call::Fsync, "log"),
+        (Call::Fsync, "log"),
+        (Call::Rename, "snap"),
+    ];
+    for (at, (call, file)) in (0..).zip(calls) {
+        timeline.steps.push(crate::timeline::Step {
+            node: 0,
+            change: 0,
+            time_ns: at * 300_000_000,
+            call,
+            pattern: file.into(),
+        });
+    }
+    let mut steps = Calls::of(&timeline, "n1", &(0..1), 1).steps(part);
+    steps.extend(messages.iter().take(1).map(|kind| {
+        let stored = json!({"part": part, "event": {"message": kind}, "call": null,
+                            "is_usual": true, "position": 0, "after_ms": 0});
+        serde_json::from_value(stored).unwrap()
+    }));
+    steps
+}
+
+#[test]
+fn a_seed_keeps_its_scenes_and_each_shard_its_strikes() {
+    let digest = reference::digest("scenes", |system, seed| {
+        let subject = Subject::find(system, &BTreeMap::new(), seed).unwrap();
+        let (grammar, _) = Grammar::new(&subject).unwrap();
+        let mut scenes = Scenes::new(&subject, &grammar, &[]).unwrap();
+        scenes.shard = (1, 2);
+        let mut lines = Vec::new();
+        for (at, staging) in scenes.all.iter().enumerate() {
+            lines.push(format!("{} {:?}", staging.name, staging.obstacle));
+            let Some(way) = staging.ways.last().filter(|_| staging.variant == at % 2) else {
+                continue;
+            };
+            let (playbooks, scene) = (&scenes.playbooks, &staging.scene);
+            let steps = varied_steps(&scene.parts[0], &scenes.message_kinds);
+            let lasting = Strike::throughout(&steps, &scene.parts[0]);
+            let mut strikes: Vec<Strike> = Strike::at_each(&steps).chain(lasting).collect();
+            strikes.retain(|it| playbooks.allows(way, it) && scenes.is_own(at, it));
+            let acts: Vec<_> = strikes.iter().map(|it| (way, it)).collect();
+            let struck = playbooks.with_strikes(staging.variant, at, scene, &acts);
+            let (plan, entries) = struck.unwrap();
+            let costs: Vec<f64> = strikes.iter().map(Strike::cost).collect();
+            lines.push(json!([strikes, costs, entries]).to_string());
+            let rehearsal = playbooks.rehearsal(staging.variant, scene, way).unwrap();
+            lines.extend([rehearsal, plan].iter().map(reference::describe));
+        }
+        lines
+    });
+    assert_eq!(digest, "d8a5801ff795e338");
 }
