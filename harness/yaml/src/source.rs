@@ -279,6 +279,11 @@ pub fn write(value: &impl serde::Serialize) -> String {
     String::from_utf8(text).expect("YAML is text")
 }
 
+/// Deserializes data with the conversions of [`Source::parse`], such as `yes` for true.
+pub fn from_json<T: DeserializeOwned>(value: &serde_json::Value) -> Result<T, String> {
+    reader::read(&Node::of_json(value)).map_err(|error| without_rust_terms(&error.message))
+}
+
 /// Replaces Rust terms in a message of serde.
 fn without_rust_terms(message: &str) -> String {
     let mut text = message.to_owned();
@@ -352,6 +357,16 @@ mod tests {
           | ^
           = did you mean `nodes`?
         ");
+    }
+
+    #[test]
+    fn data_is_converted_like_text() {
+        let data = serde_json::json!(["yes", "5", "n1, n2", "007", null]);
+        let read: (bool, u8, Vec<String>, String, Option<u8>) = from_json(&data).unwrap();
+        let names = vec!["n1".into(), "n2".into()];
+        assert_eq!(read, (true, 5, names, "007".into(), None));
+        let error = from_json::<Small>(&serde_json::json!({"ndoes": 3})).unwrap_err();
+        assert!(error.starts_with("unknown field `ndoes`"), "{error}");
     }
 
     #[test]

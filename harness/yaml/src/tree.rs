@@ -106,6 +106,24 @@ pub(crate) enum Content {
 }
 
 impl Node {
+    /// The value that JSON data has as a document.
+    pub(crate) fn of_json(value: &serde_json::Value) -> Node {
+        use serde_json::Value;
+        let node = |content| Node::new(Place { line: 1, column: 1 }, content);
+        node(match value {
+            // Only a scalar without quotes can stand for a list: `n1, n2`.
+            Value::String(text) if text.contains(',') => Content::Plain(text.as_str().into()),
+            Value::String(text) => Content::Text(text.as_str().into()),
+            Value::Array(items) => Content::List(items.iter().map(Node::of_json).collect()),
+            Value::Object(keys) => {
+                let key = |name: &str| node(Content::Text(name.into()));
+                let entries = keys.iter().map(|(name, it)| (key(name), Node::of_json(it)));
+                Content::Map(entries.collect())
+            }
+            scalar => Content::Plain(scalar.to_string().into()),
+        })
+    }
+
     pub(crate) fn new(place: Place, content: Content) -> Node {
         let children: Vec<&Node> = match &content {
             Content::Plain(_) | Content::Text(_) => Vec::new(),

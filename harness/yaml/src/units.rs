@@ -78,6 +78,10 @@ impl Span {
     pub const fn seconds(seconds: u64) -> Span {
         Span(Duration::from_secs(seconds))
     }
+
+    pub const fn millis(millis: u64) -> Span {
+        Span(Duration::from_millis(millis))
+    }
 }
 
 impl FromStr for Span {
@@ -258,6 +262,13 @@ impl Count {
         Count {
             number,
             per_node: false,
+        }
+    }
+
+    pub const fn per_node(number: usize) -> Count {
+        Count {
+            number,
+            per_node: true,
         }
     }
 
