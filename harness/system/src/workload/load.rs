@@ -90,6 +90,47 @@ pub struct Load {
 }
 
 impl Load {
+    /// A workload with the defaults of a playbook.
+    pub fn new(kind: Kind) -> Load {
+        Load {
+            kind,
+            program: None,
+            clients: two_per_node(),
+            readers: None,
+            keys: None,
+            spread: None,
+            mix: BTreeMap::new(),
+            rate: None,
+            follow_leader: yes(),
+            operations: None,
+            transaction_length: four(),
+            writes_per_key: None,
+            ttl: None,
+            converge: None,
+            from_beginning: None,
+            check: None,
+            also: Vec::new(),
+            options: Options::new(),
+            scripts: Vec::new(),
+            level: None,
+            with: BTreeMap::new(),
+        }
+    }
+
+    /// The workload of a program. Its kind is known once the playbook has been loaded.
+    pub fn of_program(path: String) -> Load {
+        Load {
+            program: Some(path),
+            ..Load::new(Kind::undescribed())
+        }
+    }
+
+    #[must_use]
+    pub fn with_mix(mut self, weights: &[(&str, u32)]) -> Load {
+        self.mix = weights.iter().map(|&(f, it)| (f.to_owned(), it)).collect();
+        self
+    }
+
     /// The name of the built-in model that checks this workload, if one does.
     pub fn built_in_model(&self) -> Option<&str> {
         let model = self.check.as_deref().unwrap_or(self.kind.model());
@@ -186,7 +227,7 @@ fn is_own(kind: &Kind) -> bool {
 }
 
 fn two_per_node() -> Count {
-    "2n".parse().expect("a count")
+    Count::per_node(2)
 }
 
 fn yes() -> bool {

@@ -143,6 +143,15 @@ pub struct GeneratorContext<'a> {
 }
 
 impl Kind {
+    pub const REGISTER: Kind = Kind(&register::REGISTER);
+    pub const SET: Kind = Kind(&single::SET);
+    pub const QUEUE: Kind = Kind(&single::QUEUE);
+    pub const UNIQUE_IDS: Kind = Kind(&single::UNIQUE_IDS);
+    pub const APPEND: Kind = Kind(&transaction::APPEND);
+    pub const BANK: Kind = Kind(&bank::BANK);
+    pub const LOG: Kind = Kind(&single::LOG);
+    pub const WATCH: Kind = Kind(&watch::WATCH);
+
     /// The workloads that come with ordeal.
     pub fn all() -> impl Iterator<Item = Kind> {
         BUILT_IN.iter().copied().map(Kind)
@@ -283,6 +292,13 @@ impl Kind {
     /// True if a key of [`Load`] that is only for some workloads is for this one.
     pub fn takes(self, setting: &str) -> bool {
         self.0.settings.contains(&setting)
+    }
+}
+
+impl PartialEq for Kind {
+    fn eq(&self, other: &Kind) -> bool {
+        let script = |kind: &Kind| kind.0.script.map(std::ptr::from_ref);
+        self.name() == other.name() && script(self) == script(other)
     }
 }
 
