@@ -63,6 +63,10 @@ impl Target {
         Self::All
     }
 
+    pub fn node(name: &str) -> Self {
+        Self::Names(vec![name.to_owned()])
+    }
+
     /// Parses a target. A word that is not in [`Self::WORDS`] is taken as the name of a node.
     pub(super) fn of_word(word: &str) -> Self {
         match word {
@@ -75,7 +79,7 @@ impl Target {
             "followers" => Self::Followers,
             "learners" => Self::Learners,
             "there" => Self::There,
-            name => Self::Names(vec![name.to_owned()]),
+            name => Self::node(name),
         }
     }
 

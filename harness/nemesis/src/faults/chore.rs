@@ -26,10 +26,10 @@ pub(super) const PROPERTIES: Properties = Properties {
 #[schemars(transform = shorthand::schema("name"))]
 pub struct Chore {
     /// Its name under `chores` in the system file.
-    name: String,
+    pub(super) name: String,
     /// The nodes that do it, one after the other.
     #[serde(default)]
-    on: Target,
+    pub(super) on: Target,
 }
 
 impl FaultKind for Chore {

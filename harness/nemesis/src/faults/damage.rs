@@ -33,7 +33,7 @@ pub(super) const PROPERTIES: Properties = Properties {
 pub struct Damage {
     /// The nodes whose files are damaged.
     #[serde(default)]
-    on: Target,
+    pub on: Target,
     /// A shell pattern. Only `wipe` has none.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     files: String,
@@ -85,6 +85,18 @@ fn default_age() -> Span {
 }
 
 impl Damage {
+    /// Flips a bit in the largest of some files.
+    pub fn flip_in_largest(on: Target, files: String) -> Damage {
+        Damage {
+            on,
+            files,
+            which: Some(Which::Largest),
+            how: DamageKind::Flip,
+            bytes: default_bytes(),
+            by: default_age(),
+        }
+    }
+
     /// Damage is never repaired, so the files must be in one of the system's data folders.
     fn check_confined(&self, data: &[String]) -> Result<(), String> {
         if self.how == DamageKind::Wipe {

@@ -18,12 +18,12 @@ pub(super) const PROPERTIES: Properties = netem::PROPERTIES;
 pub struct Delay {
     /// The nodes whose packets are delayed.
     #[serde(default)]
-    on: Target,
+    pub(super) on: Target,
     /// The mean delay.
-    by: Span,
+    pub(super) by: Span,
     /// The maximum random deviation from the mean. With jitter, packets may be reordered.
     #[serde(default)]
-    jitter: Span,
+    pub(super) jitter: Span,
 }
 
 impl FaultKind for Delay {

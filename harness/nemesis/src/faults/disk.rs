@@ -18,7 +18,7 @@ pub(super) const PROPERTIES: Properties = Properties::new(Strain::Damage);
 
 /// Makes the disk of a node slow, or makes its calls fail. At least one option is needed besides
 /// `on`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(
     rename_all = "kebab-case",
     deny_unknown_fields,
@@ -27,34 +27,34 @@ pub(super) const PROPERTIES: Properties = Properties::new(Strain::Damage);
 pub struct Disk {
     /// The nodes whose disks are disturbed.
     #[serde(default)]
-    on: Target,
+    pub on: Target,
     /// The minimum duration of each fsync.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    stall_fsync: Option<Span>,
+    pub stall_fsync: Option<Span>,
     /// The minimum duration of each read, write and fsync.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    slow: Option<Span>,
+    pub slow: Option<Span>,
     /// The calls that fail.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    fail: Option<Call>,
+    pub fail: Option<Call>,
     /// The error of `fail`. Defaults to `eio`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    error: Option<DiskError>,
+    pub error: Option<DiskError>,
     /// With `fail` or `full`: only the n-th call fails, counted from the start of the fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    nth: Option<NonZero<u64>>,
+    pub nth: Option<NonZero<u64>>,
     /// Nothing can be written: no space is left.
     #[serde(default)]
-    full: bool,
+    pub full: bool,
     /// fsync reports success without syncing. A later `power-cut` loses the data.
     #[serde(default)]
-    lie: bool,
+    pub lie: bool,
     /// The share of reads that return a wrong bit. The files stay intact.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    flip: Option<Share>,
+    pub flip: Option<Share>,
     /// Only files whose path ends with this pattern are affected, such as `*.wal`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    files: Option<String>,
+    pub files: Option<String>,
 }
 
 impl Disk {

@@ -27,19 +27,19 @@ pub(super) const PROPERTIES: Properties = Properties {
 )]
 pub struct Message {
     #[serde(rename = "do")]
-    action: MessageAction,
+    pub(super) action: MessageAction,
     /// The senders.
     #[serde(default)]
-    from: Target,
+    pub(super) from: Target,
     /// The receivers.
     #[serde(default = "Target::all")]
-    to: Target,
+    pub(super) to: Target,
     /// One of `messages.kinds` in the system file. Defaults to all messages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    kind: Option<String>,
+    pub(super) kind: Option<String>,
     /// The share of the matching messages that is affected. Defaults to all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    share: Option<Share>,
+    pub(super) share: Option<Share>,
 }
 
 impl Message {

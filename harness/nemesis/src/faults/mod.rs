@@ -5,6 +5,7 @@ mod chore;
 mod client;
 mod clock;
 mod command;
+mod constructors;
 mod corrupt;
 mod damage;
 mod delay;
@@ -36,9 +37,12 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::{FaultKind, Properties, Strain, Target};
+pub use damage::Damage;
+pub use disk::Disk;
 use kill::Kill;
-use partition::{Partition, Shape};
+pub use partition::Shape;
 use pause::Pause;
+pub use power_cut::{Names, PowerCut, Strict};
 
 macro_rules! faults {
     ($($name:tt => $module:ident::$Kind:ident,)*) => {
@@ -123,16 +127,23 @@ impl Fault {
     /// The group `standard` of playbooks: every system should survive these faults, and every
     /// kind of host supports them. See [`fit`](Self::fit) for small clusters.
     pub fn standard() -> Vec<Self> {
-        let partition = |shape| Self::Partition(Partition::of(shape));
         vec![
             Self::Kill(Kill(Target::Minority)),
             Self::Kill(Kill(Target::Leader)),
             Self::Pause(Pause(Target::One)),
-            partition(Shape::Majority),
-            partition(Shape::Leader),
-            partition(Shape::Ring),
-            partition(Shape::OneWay),
+            Self::partition(Shape::Majority),
+            Self::partition(Shape::Leader),
+            Self::partition(Shape::Ring),
+            Self::partition(Shape::OneWay),
         ]
+    }
+
+    /// The same kind of fault on other nodes. Faults that destroy data have no variants.
+    pub fn variants(&self) -> impl Iterator<Item = Fault> {
+        self.properties().variants.iter().map(|word| {
+            let written = serde_json::Value::from_iter([(self.kind(), *word)]);
+            serde_json::from_value(written).expect("a test reads all variants")
+        })
     }
 
     pub(super) fn properties(&self) -> Properties {

@@ -24,30 +24,30 @@ pub(super) const PROPERTIES: Properties = Properties {
 };
 
 /// Kills the daemon and discards everything it had not synced.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, expecting = "a map such as {on: minority}")]
 pub struct PowerCut {
     /// The nodes that lose power.
     #[serde(default)]
-    on: Target,
+    pub on: Target,
     /// Any folder on the disk. Defaults to the system's first data folder.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    folder: Option<String>,
+    pub folder: Option<String>,
     /// The effect on unsynced writes.
     #[serde(default)]
-    unsynced: Unsynced,
+    pub unsynced: Unsynced,
     /// Also lose changes that ext4 and xfs would keep.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    strict: Option<Strict>,
+    pub strict: Option<Strict>,
     /// The effect on files that were created, renamed, removed or resized since the last sync. Defaults to
     /// `kept` for torn and reordered writes without `strict`, and otherwise to `lost`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    names: Option<Names>,
+    pub names: Option<Names>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-enum Names {
+pub enum Names {
     /// These changes are undone.
     Lost,
     /// They have reached the disk, unlike the data.
@@ -63,7 +63,7 @@ impl PowerCut {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-enum Strict {
+pub enum Strict {
     /// Creating, renaming and removing a file are only durable after an fsync of its folder.
     Posix,
 }

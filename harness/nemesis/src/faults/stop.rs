@@ -19,7 +19,7 @@ pub(super) const PROPERTIES: Properties = Properties {
 /// Shuts the daemon down cleanly. Healing starts it again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
-pub struct Stop(Target);
+pub struct Stop(pub(super) Target);
 
 impl FaultKind for Stop {
     fn target(&self) -> Option<&Target> {
