@@ -59,6 +59,48 @@ impl CallEvent {
         "then",
     ];
 
+    /// A call on files that match a pattern. No condition can wait for a read, so that one fails the playbook's checks.
+    pub fn of(call: Call, files: &str) -> CallEvent {
+        let files_if = |key: Call| (key == call).then(|| files.to_owned());
+        CallEvent {
+            create: files_if(Call::Create),
+            write: files_if(Call::Write),
+            truncate: files_if(Call::Truncate),
+            fsync: files_if(Call::Fsync),
+            rename: files_if(Call::Rename),
+            remove: files_if(Call::Remove),
+            ..CallEvent::default()
+        }
+    }
+
+    pub fn mid_write(files: &str) -> CallEvent {
+        CallEvent {
+            mid_write: Some(files.to_owned()),
+            ..CallEvent::default()
+        }
+    }
+
+    /// A log line, alone or [before a call](Self::then).
+    pub fn log(line: Pattern) -> CallEvent {
+        CallEvent {
+            log: Some(line),
+            ..CallEvent::default()
+        }
+    }
+
+    /// Waits for the n-th such call, counted from 1.
+    #[must_use]
+    pub fn nth(self, nth: usize) -> CallEvent {
+        let nth = NonZero::new(nth as u64);
+        CallEvent { nth, ..self }
+    }
+
+    #[must_use]
+    pub fn then(self, next: CallEvent) -> CallEvent {
+        let then = Some(Box::new(next));
+        CallEvent { then, ..self }
+    }
+
     fn calls(&self) -> impl Iterator<Item = (Source, &String)> {
         let all = [
             (Source::Call(Call::Create), &self.create),

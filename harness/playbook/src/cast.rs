@@ -13,12 +13,15 @@ pub struct Cast(pub BTreeMap<String, Vec<String>>);
 
 impl Cast {
     pub const PARTS: [&str; 5] = [
-        "the-leader",
-        "the-follower",
-        "the-rest",
+        Self::LEADER,
+        Self::FOLLOWER,
+        Self::REST,
         "the-third",
         Self::SPARE,
     ];
+    pub const LEADER: &str = "the-leader";
+    pub const FOLLOWER: &str = "the-follower";
+    pub const REST: &str = "the-rest";
     pub const SPARE: &str = "the-spare";
 
     /// The follower is the voter after the leader. Without a leader, the first voter takes that part. There must be one.

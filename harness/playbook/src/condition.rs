@@ -61,6 +61,13 @@ fn with_calls(schema: &mut Schema) {
     choices.expect("an enum has choices").push(call);
 }
 
+impl From<CallEvent> for Until {
+    fn from(call: CallEvent) -> Until {
+        let line = call.only_log().cloned();
+        line.map_or_else(|| Until::Call(Box::new(call)), Until::Log)
+    }
+}
+
 impl Serialize for Until {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
@@ -96,9 +103,7 @@ impl<'de> Visitor<'de> for WordOrMap {
         let is_call = CallEvent::KEYS.contains(&key.as_str());
         let whole = MapAccessDeserializer::new(Resumed(Some(key), &mut map));
         if is_call {
-            let call = CallEvent::deserialize(whole)?;
-            let line = call.only_log().cloned();
-            return Ok(line.map_or_else(|| Until::Call(Box::new(call)), Until::Log));
+            return CallEvent::deserialize(whole).map(Until::from);
         }
         let until = Until::deserialize(whole)?;
         match map.next_key::<String>()? {

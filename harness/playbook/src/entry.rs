@@ -110,6 +110,14 @@ impl Cue {
 }
 
 impl FaultEntry {
+    pub fn new(fault: Fault, when: When) -> FaultEntry {
+        FaultEntry {
+            fault,
+            when,
+            is_of_group: false,
+        }
+    }
+
     /// True if the daemon stays frozen from its `after` event until the fault is installed.
     pub fn freezes_at_event(&self) -> bool {
         let is_call = matches!(self.when.after, Some(Until::Call(_)));
@@ -145,12 +153,37 @@ impl When {
     pub fn once(at: Span, lasts: Span) -> When {
         When {
             at: vec![at],
-            lasts: Some(JitteredSpan {
-                mean: lasts,
-                jitter: Span::default(),
-            }),
+            ..When::default().lasting(lasts)
+        }
+    }
+
+    /// A single turn that begins at a cue.
+    pub fn cued(cue: Cue) -> When {
+        When {
+            from: Some(cue),
             ..When::default()
         }
+    }
+
+    /// A single turn that begins when the system has recovered.
+    pub fn after_recovery() -> When {
+        When::cued(Cue::Recovery)
+    }
+
+    /// A single turn that begins some time after the previous entry has struck.
+    pub fn after_previous(delay: Span) -> When {
+        When {
+            at: vec![delay],
+            ..When::cued(Cue::Previous)
+        }
+    }
+
+    /// Sets `for`, without jitter.
+    #[must_use]
+    pub fn lasting(mut self, mean: Span) -> When {
+        let jitter = Span::default();
+        self.lasts = Some(JitteredSpan { mean, jitter });
+        self
     }
 
     pub fn follows(&self) -> bool {
@@ -221,11 +254,7 @@ impl<'de> Visitor<'de> for Entry {
             }
         }
         let fault = fault.ok_or_else(|| de::Error::custom("this entry names no fault"))?;
-        Ok(FaultEntry {
-            fault,
-            when,
-            is_of_group: false,
-        })
+        Ok(FaultEntry::new(fault, when))
     }
 }
 

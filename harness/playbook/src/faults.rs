@@ -217,11 +217,7 @@ impl<'de> Visitor<'de> for ListOrGroup {
         }
         match (group, fault) {
             (Some(group), None) => Ok(Faults(group.entries(&when))),
-            (None, Some(fault)) => Ok(Faults(vec![FaultEntry {
-                fault,
-                when,
-                is_of_group: false,
-            }])),
+            (None, Some(fault)) => Ok(Faults(vec![FaultEntry::new(fault, when)])),
             _ => Err(de::Error::custom(
                 "expected either `use:` with a group of faults, or a list with `- ` before each fault",
             )),

@@ -40,6 +40,7 @@ use ordeal_yaml::units::Span;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use call_event::CallEvent;
 pub use cast::Cast;
 pub use commands::{TestCommand, Timing};
 pub use condition::Until;
@@ -47,7 +48,7 @@ pub use entry::{Cue, FaultEntry, When};
 pub use expect::{Availability, Expect, ExpectedAssertions, MinimumOk, Required, Tolerance, While};
 pub use faults::Faults;
 pub use lint::FAULTS_MAX;
-pub use lint::check_faults;
+pub use lint::{check_entries, check_faults};
 pub use load::{Loaded, load, parse, peek};
 pub use parameters::Scalar;
 pub use system_ref::{SystemRef, system_parameters};
@@ -115,6 +116,33 @@ pub struct Playbook {
     /// The coverage that the run needs for a meaningful verdict.
     #[serde(default)]
     pub expect: Expect,
+}
+
+impl Playbook {
+    /// A playbook without workloads and faults, and with the defaults of all other keys.
+    pub fn new(name: &str, system: SystemRef, nodes: usize) -> Playbook {
+        Playbook {
+            name: name.to_owned(),
+            about: String::new(),
+            include: Vec::new(),
+            parameters: BTreeMap::new(),
+            secrets: Vec::new(),
+            system,
+            nodes,
+            founders: None,
+            seed: None,
+            time: Time::default(),
+            workloads: Vec::new(),
+            commands: Vec::new(),
+            assertions: false,
+            client_hosts: Vec::new(),
+            faults: Faults::default(),
+            scenes: Vec::new(),
+            faults_at_once: one(),
+            flight_recorder: false,
+            expect: Expect::default(),
+        }
+    }
 }
 
 fn five() -> usize {

@@ -356,34 +356,55 @@ fn check_expect(playbook: &Playbook, at: &Cursor) -> Result<(), YamlError> {
     Ok(())
 }
 
-fn check_fault(
-    FaultEntry { fault, when, .. }: &FaultEntry,
-    operations: &[&str],
-    system: &System,
-    at: &Cursor,
-) -> Result<(), YamlError> {
-    if let Some(why) = fault.obstacle(system) {
-        return Err(at.join(fault.kind()).error(why));
-    }
+/// Finds the mistakes in a playbook's faults that are mistakes on every system. [`check_faults`] finds them, too.
+pub fn check_entries(playbook: &Playbook, source: &Source) -> Result<(), YamlError> {
+    let at = Cursor::root(source).join("faults");
+    let mut entries = playbook.faults.iter().enumerate();
+    entries.try_for_each(|(index, entry)| check_entry(entry, &at.join(index)))
+}
+
+fn check_entry(FaultEntry { fault, when, .. }: &FaultEntry, at: &Cursor) -> Result<(), YamlError> {
+    at.join(fault.kind()).check(fault.check_options())?;
     for (key, condition) in when.conditions() {
-        at.join(key).check(condition.check(system, operations))?;
+        if let Until::Call(call) = condition {
+            at.join(key).check(call.events())?;
+        }
     }
     if fault.targets_there() && !when.after.as_ref().is_some_and(Until::is_event) {
         let message = "`there` needs an event on a node, such as `after: {log: elected}`";
         return Err(at.join(fault.kind()).error(message));
     }
     let has_event = when.conditions().any(|(_, condition)| condition.is_event());
-    if let Some(why) = when.watch.as_ref().and_then(|it| it.obstacle(system)) {
-        return Err(at.join("watch").error(why));
-    }
     at.join("watch").check(match &when.watch {
         Some(_) if !has_event => Err("`watch` needs an event in `after` or `until`".into()),
         Some(watched) if *watched.nodes() == Target::There => {
             Err("`there` is only known after the event".into())
         }
-        Some(watched) if watched.needs_leader() => Until::Leader.check(system, &[]),
         _ => Ok(()),
     })
+}
+
+fn check_fault(
+    entry: &FaultEntry,
+    operations: &[&str],
+    system: &System,
+    at: &Cursor,
+) -> Result<(), YamlError> {
+    let FaultEntry { fault, when, .. } = entry;
+    if let Some(why) = fault.obstacle(system) {
+        return Err(at.join(fault.kind()).error(why));
+    }
+    for (key, condition) in when.conditions() {
+        at.join(key).check(condition.check(system, operations))?;
+    }
+    if let Some(why) = when.watch.as_ref().and_then(|it| it.obstacle(system)) {
+        return Err(at.join("watch").error(why));
+    }
+    check_entry(entry, at)?;
+    if when.watch.as_ref().is_some_and(Target::needs_leader) {
+        at.join("watch").check(Until::Leader.check(system, &[]))?;
+    }
+    Ok(())
 }
 
 /// Checks that a system supports all faults of the playbook, and that these include the expected

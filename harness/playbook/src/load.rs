@@ -25,6 +25,14 @@ pub struct Loaded {
 }
 
 impl Loaded {
+    /// Checks a playbook that was built as a value, as [`parse`] checks a text. Its own text is written for the
+    /// run's folder and for the positions of errors.
+    pub fn of(playbook: Playbook, file: PathBuf) -> Result<Loaded, YamlError> {
+        let playbook = resolved(playbook);
+        let text = source::write(&playbook);
+        checked(playbook, Source { file, text })
+    }
+
     /// The folder of the playbook, to which its paths are relative.
     pub fn folder(&self) -> PathBuf {
         self.source
@@ -36,16 +44,9 @@ impl Loaded {
 
     /// Writes the text again after a change to the playbook, and checks it.
     pub fn written_again(&self) -> Result<Loaded, YamlError> {
-        // The playbook already contains the values of parameters and includes.
-        let playbook = Playbook {
-            include: Vec::new(),
-            parameters: BTreeMap::new(),
-            secrets: Vec::new(),
-            ..self.playbook.clone()
-        };
         let source = Source {
             file: self.source.file.clone(),
-            text: source::write(&playbook),
+            text: source::write(&resolved(self.playbook.clone())),
         };
         let parsed = parse(source)?;
         Ok(Loaded {
@@ -53,6 +54,16 @@ impl Loaded {
             included: self.included.clone(),
             ..parsed
         })
+    }
+}
+
+/// Removes the keys whose values the playbook already contains.
+fn resolved(playbook: Playbook) -> Playbook {
+    Playbook {
+        include: Vec::new(),
+        parameters: BTreeMap::new(),
+        secrets: Vec::new(),
+        ..playbook
     }
 }
 
@@ -115,7 +126,10 @@ pub fn peek(file: &Path) -> Result<Playbook, YamlError> {
 /// Parses and checks a playbook whose parameters and includes are already resolved. Runs its workload
 /// programs to get their descriptions.
 pub fn parse(source: Source) -> Result<Loaded, YamlError> {
-    let mut playbook: Playbook = source.parse()?;
+    checked(source.parse()?, source)
+}
+
+fn checked(mut playbook: Playbook, source: Source) -> Result<Loaded, YamlError> {
     playbook.system.keep_spellings(&source);
     for command in &mut playbook.commands {
         command.follow_moves(source.file.parent().unwrap_or(Path::new("")));
@@ -276,7 +290,23 @@ fn top_level(text: &str) -> Vec<(&str, &str)> {
 
 #[cfg(test)]
 mod tests {
+    use ordeal_system::workload::{Kind, Load};
+
     use super::*;
+
+    #[test]
+    fn a_built_playbook_has_the_defaults_and_the_checks_of_a_parsed_one() {
+        let text = "{name: a, system: etcd, nodes: 3, workloads: [{kind: register}]}".into();
+        let file = PathBuf::from("a.yaml");
+        let parsed = parse(Source { file, text }).unwrap().playbook;
+        let mut built = Playbook::new("a", parsed.system.clone(), 3);
+        built.workloads.push(Load::new(Kind::REGISTER));
+        let loaded = Loaded::of(built.clone(), "a.yaml".into()).unwrap();
+        assert_eq!(loaded.source.text, source::write(&parsed));
+        built.founders = Some(4);
+        let error = Loaded::of(built, "a.yaml".into()).unwrap_err();
+        assert_eq!(error.line_text, "founders: 4");
+    }
 
     #[test]
     fn keys_that_cannot_be_included_are_an_error() {

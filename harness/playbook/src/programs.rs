@@ -47,6 +47,8 @@ pub(super) fn describe(playbook: &mut Playbook, source: &Source) -> Result<(), Y
 }
 
 fn describe_load(load: &mut Load, at: &Cursor, folder: &Path) -> Result<(), YamlError> {
+    // A changed copy of a loaded playbook already has them.
+    load.scripts.clear();
     for (steps, path) in load.clone().paths() {
         let generates = load.program.is_some() && load.scripts.is_empty();
         let (key, rest) = steps.split_first().expect("a path is under a key");
