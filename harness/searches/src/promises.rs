@@ -1,14 +1,15 @@
 //! Puts playbooks together from what a system file promises, for searches that have no playbook.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 
 use anyhow::{Result, bail};
+use ordeal_playbook::{FaultEntry, Faults, Loaded, Playbook, SystemRef};
 use ordeal_runner::{Plan, placeholders};
 use ordeal_system::System;
-use ordeal_system::workload::is_path;
-use ordeal_yaml::source::{self, Source, YamlError};
-use serde_json::{Value, json};
+use ordeal_system::workload::{Load, is_path};
+use ordeal_yaml::source::{Source, YamlError, from_json};
+use ordeal_yaml::units::Rate;
+use serde_json::Value;
 
 /// The workloads that have isolation levels.
 const WITH_LEVELS: [&str; 3] = ["append", "rw-transactions", "predicates"];
@@ -16,24 +17,66 @@ const WITH_LEVELS: [&str; 3] = ["append", "rw-transactions", "predicates"];
 /// A playbook that is being put together.
 #[derive(Clone)]
 pub(super) struct Draft {
-    pub(super) keys: Value,
+    pub(super) playbook: Playbook,
     pub(super) seed: u64,
 }
 
+/// Why a system cannot run a playbook that is correct in itself. It is the only reason to leave a test out.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct Unsupported(pub(super) String);
+
+/// The outer error is a mistake in the playbook, whatever the system.
+pub(super) type Probed = Result<Result<Plan, Unsupported>, YamlError>;
+
 impl Draft {
-    pub(super) fn with(&self, key: &str, value: impl Into<Value>) -> Draft {
+    pub(super) fn new(name: &str, system: SystemRef, nodes: usize, seed: u64) -> Draft {
+        let playbook = Playbook::new(name, system, nodes);
+        Draft { playbook, seed }
+    }
+
+    pub(super) fn with(&self, change: impl FnOnce(&mut Playbook)) -> Draft {
         let mut draft = self.clone();
-        draft.keys[key] = value.into();
+        change(&mut draft.playbook);
         draft
     }
 
-    pub(super) fn plan(&self) -> Result<Plan, YamlError> {
-        let (file, text) = (
-            PathBuf::from("(standard search)"),
-            source::write(&self.keys),
-        );
-        Plan::of(ordeal_playbook::parse(Source { file, text })?, self.seed)
+    pub(super) fn with_name(&self, name: &str) -> Draft {
+        self.with(|it| it.name = name.into())
     }
+
+    pub(super) fn with_nodes(&self, nodes: usize) -> Draft {
+        self.with(|it| it.nodes = nodes)
+    }
+
+    pub(super) fn with_workloads(&self, loads: Vec<Load>) -> Draft {
+        self.with(|it| it.workloads = loads)
+    }
+
+    pub(super) fn with_faults(&self, entries: Vec<FaultEntry>) -> Draft {
+        self.with(|it| it.faults = Faults(entries))
+    }
+
+    fn load(&self) -> Result<Loaded, YamlError> {
+        Loaded::of(self.playbook.clone(), "(standard search)".into())
+    }
+
+    pub(super) fn plan(&self) -> Result<Plan, YamlError> {
+        Plan::of(self.load()?, self.seed)
+    }
+
+    /// Like [`plan`](Self::plan), for a playbook that the system may not support.
+    pub(super) fn probe(&self) -> Probed {
+        let loaded = self.load()?;
+        ordeal_playbook::check_entries(&loaded.playbook, &loaded.source)?;
+        Ok(Plan::of(loaded, self.seed).map_err(|error| Unsupported(error.message)))
+    }
+}
+
+/// Names a system file by its absolute path.
+pub(super) fn reference(source: &Source, with: BTreeMap<String, Value>) -> Result<SystemRef> {
+    let name = std::path::absolute(&source.file)?.display().to_string();
+    Ok(SystemRef { name, with })
 }
 
 /// A system file, compiled with its defaults.
@@ -46,70 +89,64 @@ pub(super) fn system(source: &Source) -> Result<System, YamlError> {
 pub(super) fn workloads(
     source: &Source,
     system: &System,
-    standard: &[Value],
+    standard: &[Load],
     draft: &Draft,
-) -> Result<Vec<Value>> {
+) -> Result<Vec<Load>> {
     let promises = &system.definition.promises;
-    let is_promised = |load: &&Value| {
-        promises.workloads.is_empty() || promises.workloads.iter().any(|it| load["kind"] == **it)
-    };
-    let with_defaults = |name: &String| {
-        let mut load = json!({"clients": "2n", "rate": "50/s"});
-        if is_path(name) {
-            let path = system.local(name);
-            load["use"] = json!(std::path::absolute(&path).unwrap_or(path));
-        } else {
-            load["kind"] = json!(name);
-        }
-        (name.clone(), load)
-    };
-    let candidates = standard.iter().filter(is_promised);
-    let candidates = candidates.map(|it| {
-        (
-            it["kind"].as_str().unwrap_or_default().to_owned(),
-            it.clone(),
-        )
+    let invalid = |key: &str, why: String| source.error(&["promises".into(), key.into()], why);
+    let mut candidates: Vec<(&str, Load)> = standard
+        .iter()
+        .map(|load| (load.kind.name(), load.clone()))
+        .collect();
+    candidates.retain(|(kind, _)| {
+        promises.workloads.is_empty() || promises.workloads.iter().any(|it| it == kind)
     });
-    let (mut chosen, mut errors) = (Vec::<Value>::new(), BTreeMap::new());
-    for (kind, mut load) in candidates.chain(promises.workloads.iter().map(with_defaults)) {
-        if chosen.iter().any(|it| it["kind"] == *kind) {
+    for name in &promises.workloads {
+        let mut load = if is_path(name) {
+            let path = system.local(name);
+            let path = std::path::absolute(&path).unwrap_or(path);
+            Load::of_program(path.display().to_string())
+        } else {
+            Load::new(from_json(&name.as_str().into()).map_err(|why| invalid("workloads", why))?)
+        };
+        load.rate = Some(Rate(50.0));
+        candidates.push((name.as_str(), load));
+    }
+    let alone = |load: &Load| draft.with_workloads(vec![load.clone()]);
+    let (mut chosen, mut obstacles) = (Vec::<Load>::new(), BTreeMap::new());
+    for (kind, mut load) in candidates {
+        if chosen.iter().any(|it| it.kind.name() == kind) {
             continue;
         }
-        let plan = |load: &Value| draft.with("workloads", vec![load.clone()]).plan();
-        if let Err(error) = plan(&load) {
-            errors.insert(kind, error);
+        let probed = alone(&load).probe().map_err(|error| match load.program {
+            Some(_) => invalid("workloads", error.message),
+            None => error,
+        });
+        if let Err(Unsupported(why)) = probed? {
+            obstacles.insert(kind, why);
             continue;
         }
-        errors.remove(&kind);
-        let level = promises.level.as_ref();
-        for (key, promise, value) in [
-            (
-                "level",
-                "level",
-                level.filter(|_| WITH_LEVELS.contains(&&*kind)),
-            ),
-            ("check", "checks", promises.checks.get(&kind)),
-        ] {
-            let Some(value) = value else { continue };
-            load[key] = value.as_str().into();
-            let at = ["promises".into(), promise.into()];
-            plan(&load).map_err(|error| source.error(&at, error.message))?;
+        obstacles.remove(kind);
+        if promises.level.is_some() && WITH_LEVELS.contains(&kind) {
+            load.level.clone_from(&promises.level);
+            let planned = alone(&load).plan();
+            planned.map_err(|error| invalid("level", error.message))?;
+        }
+        if let Some(model) = promises.checks.get(kind) {
+            load.check = Some(model.clone());
+            let planned = alone(&load).plan();
+            planned.map_err(|error| invalid("checks", error.message))?;
         }
         chosen.push(load);
     }
-    if let Some(error) = promises
-        .workloads
-        .iter()
-        .find_map(|kind| errors.remove(kind))
-    {
-        let at = ["promises".into(), "workloads".into()];
-        return Err(source.error(&at, error.message).into());
+    let mut promised = promises.workloads.iter();
+    if let Some(why) = promised.find_map(|kind| obstacles.remove(kind.as_str())) {
+        return Err(invalid("workloads", why).into());
     }
     if chosen.is_empty() {
-        let why = errors.remove("register").map(|error| error.message);
         bail!(
             "no standard workload can run: {}; name the system's workloads in `promises`",
-            why.unwrap_or_default()
+            obstacles.remove("register").unwrap_or_default()
         );
     }
     Ok(chosen)

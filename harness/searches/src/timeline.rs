@@ -10,13 +10,13 @@ use anyhow::{Context, Result};
 use ordeal_checker::history::{Op, Process, Type, segments};
 use ordeal_injector::crash::{self, Change, Cut, Effect, Recording, State};
 use ordeal_injector::{Call, Pattern, Source};
+use ordeal_playbook::CallEvent;
 use ordeal_runner::rebuilt::Crash;
 use ordeal_runner::{Plan, calls};
 use ordeal_store::RunFolder;
 use ordeal_store::record::{Part, RunRecord};
 use ordeal_store::verdict::{FaultRecord, Results};
 use ordeal_system::generator::Invocation;
-use serde_json::{Value, json};
 
 /// How far back to look for a rare call, from which a frequent one can be counted.
 const ANCHOR_DISTANCE_MAX: usize = 12;
@@ -437,20 +437,18 @@ impl Timeline {
     }
 
     /// The value of `after` for a call.
-    pub(super) fn event(&self, step: usize, is_mid_write: bool, lookup: Lookup) -> Value {
+    pub(super) fn event(&self, step: usize, is_mid_write: bool, lookup: Lookup) -> CallEvent {
         let event = |first: usize, step: usize, is_mid_write: bool| {
             let Step { call, pattern, .. } = &self.steps[step];
-            let source = if is_mid_write {
-                Source::MidWrite
+            let event = if is_mid_write {
+                CallEvent::mid_write(pattern)
             } else {
-                Source::Call(*call)
+                CallEvent::of(*call, pattern)
             };
-            json!({source.to_string(): pattern, "nth": self.count(first, step, is_mid_write)})
+            event.nth(self.count(first, step, is_mid_write))
         };
         if let Some(previous) = self.previous(step).filter(|_| lookup == Lookup::Alike) {
-            let mut first = event(previous, previous, false);
-            first["then"] = event(step, step, is_mid_write);
-            return first;
+            return event(previous, previous, false).then(event(step, step, is_mid_write));
         }
         let earlier = std::iter::successors(self.previous(step), |it| self.previous(*it));
         let earlier = earlier
@@ -461,9 +459,7 @@ impl Timeline {
             .min_by_key(|it| it.0);
         match rarest.filter(|(count, _)| 2 * count < self.count(0, step, is_mid_write)) {
             Some((_, anchor)) => {
-                let mut first = event(0, anchor, false);
-                first["then"] = event(anchor + 1, step, is_mid_write);
-                first
+                event(0, anchor, false).then(event(anchor + 1, step, is_mid_write))
             }
             None => event(0, step, is_mid_write),
         }

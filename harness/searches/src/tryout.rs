@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use ordeal_control::stderr::note;
+use ordeal_playbook::{Loaded, Playbook, SystemRef};
 use ordeal_runner::{Plan, placeholders};
 use ordeal_store::exit::UsageError;
 use ordeal_system::program::{Options, Script};
 use ordeal_system::workload::{Kind, Load};
 use ordeal_system::{check_parameters, compile, find, nodes_needed};
-use ordeal_yaml::source::{Document, Source};
-use serde_json::json;
+use ordeal_yaml::source::Document;
+use ordeal_yaml::units::Count;
 
 /// A playbook with every workload whose operations the system has, or else with these `programs`.
 /// Without a number of `nodes`, it has the smallest cluster of several that the system promises, or one node.
@@ -51,12 +52,19 @@ pub fn plan(
     for file in programs {
         Script::read(file, &Options::new()).map_err(UsageError)?;
         // No history is checked, and `stats` accepts all operations.
-        loads.push(json!({"use": file.to_string_lossy(), "clients": 1, "check": "stats"}));
+        loads.push(Load {
+            clients: Count::of(1),
+            check: Some("stats".into()),
+            ..Load::of_program(file.display().to_string())
+        });
     }
     let (mut possible, mut incomplete) = (Vec::new(), Vec::new());
     for kind in Kind::all().filter(|_| programs.is_empty()) {
-        let load = json!({"kind": kind, "clients": 1, "keys": 2});
-        let mut load: Load = serde_json::from_value(load)?;
+        let mut load = Load {
+            clients: Count::of(1),
+            keys: Some(2),
+            ..Load::new(kind)
+        };
         load.fit(&system);
         if system
             .check_operations(kind.name(), kind.needs(&load))
@@ -80,7 +88,7 @@ pub fn plan(
     let taken: Vec<&str> = promised.flat_map(|load| load.kind.needs(load)).collect();
     let is_meant =
         |load: &&Load| is_promised(load) || load.kind.needs(load).any(|f| !taken.contains(&f));
-    loads.extend(possible.iter().filter(is_meant).map(|load| json!(load)));
+    loads.extend(possible.iter().filter(is_meant).cloned());
     let tried: Vec<&str> = possible
         .iter()
         .flat_map(|load| load.kind.needs(load))
@@ -106,16 +114,10 @@ pub fn plan(
         );
         return Err(UsageError(message).into());
     }
-    let playbook = json!({
-        "name": "try",
-        "system": {"use": name, "with": with},
-        "nodes": nodes,
-        "workloads": loads,
-    });
-    let source = Source {
-        file: "(try)".into(),
-        text: playbook.to_string(),
+    let playbook = Playbook {
+        workloads: loads,
+        ..Playbook::new("try", SystemRef { name, with }, nodes)
     };
-    let loaded = ordeal_playbook::parse(source).map_err(UsageError::wrap)?;
+    let loaded = Loaded::of(playbook, "(try)".into()).map_err(UsageError::wrap)?;
     Plan::of(loaded, 1).map_err(UsageError::wrap)
 }

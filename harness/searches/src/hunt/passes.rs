@@ -1,7 +1,7 @@
 //! The passes of a hunt, and how far the current one has come.
 //!
 //! The first has each fault alone, each scene once, and each [cell](crate::call_coverage). The second has each pair of a scene, a
-//! step, a blow and a setting, and each class of the sweeps. The third has the remaining strikes.
+//! step, a fault and a setting, and each class of the sweeps. The third has the remaining strikes.
 
 use std::fmt;
 use std::iter::Sum;

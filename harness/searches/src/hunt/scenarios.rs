@@ -1,9 +1,10 @@
 //! The fixed playbooks that a hunt can vary in place of its episodes. `scenarios.yml` has their parts.
 
-use anyhow::Result;
-use ordeal_playbook::FaultEntry;
+use anyhow::{Result, anyhow};
+use ordeal_playbook::{FaultEntry, Time};
 use ordeal_runner::Plan;
-use ordeal_yaml::source::Source;
+use ordeal_system::workload::Load;
+use ordeal_yaml::source::{Source, from_json};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -13,7 +14,7 @@ use crate::promises::workloads;
 
 #[derive(Deserialize)]
 struct Parts {
-    time: Value,
+    time: Time,
     scenarios: Vec<Scenario>,
 }
 
@@ -23,7 +24,7 @@ struct Scenario {
     on: Size,
     /// These take the place of the usual ones of the same kind.
     #[serde(default)]
-    workloads: Vec<Value>,
+    workloads: Vec<Load>,
     faults: Vec<Value>,
 }
 
@@ -36,9 +37,8 @@ enum Size {
     Replicas,
 }
 
-fn kind_of(fault: &Value) -> &'static str {
-    let entry = serde_json::from_value::<FaultEntry>(fault.clone());
-    entry.map_or("", |entry| entry.fault.kind())
+fn entries(written: Vec<Value>) -> Result<Vec<FaultEntry>, String> {
+    from_json(&written.into())
 }
 
 /// One plan for each scenario that the system should survive, and what was left out.
@@ -56,15 +56,14 @@ pub(super) fn plans(subject: &Subject) -> Result<(Vec<Plan>, Vec<Dropped>)> {
     // The scenarios are written for three nodes.
     let largest = sizes.iter().find(|it| **it >= 3).or(sizes.last());
     let (smallest, largest) = (sizes[0], *largest.expect("there is a size"));
-    let draft = subject
-        .draft
-        .with("nodes", largest)
-        .with("time", parts.time)
-        .with("faults_at_once", AT_ONCE);
+    let draft = subject.draft.with_nodes(largest).with(|playbook| {
+        playbook.time = parts.time;
+        playbook.faults_at_once = AT_ONCE;
+    });
     let (mut plans, mut dropped) = (Vec::new(), Vec::new());
     if !promises.faults.is_empty() {
-        let draft = draft.with("name", "hunt-own-faults");
-        let plan = draft.with("faults", promises.faults.clone()).plan();
+        let own = entries(promises.faults.clone()).map_err(|why| invalid("faults", why))?;
+        let plan = draft.with_name("hunt-own-faults").with_faults(own).plan();
         plans.push(plan.map_err(|error| invalid("faults", error.message))?);
     }
     for scenario in &parts.scenarios {
@@ -89,27 +88,26 @@ pub(super) fn plans(subject: &Subject) -> Result<(Vec<Plan>, Vec<Dropped>)> {
             }
             Size::Largest | Size::Replicas => largest,
         };
-        let mut draft = draft.with("name", name.as_str()).with("nodes", nodes);
+        let mut draft = draft.with_name(&name).with_nodes(nodes);
         if !scenario.workloads.is_empty() {
             let candidates = [scenario.workloads.clone(), standard_workloads()].concat();
-            draft = draft.with("workloads", workloads(source, system, &candidates, &draft)?);
+            draft = draft.with_workloads(workloads(source, system, &candidates, &draft)?);
         }
-        let mut faults = scenario.faults.clone();
+        let (mut written, mut faults) = (scenario.faults.clone(), Vec::new());
         if system.definition.leader.is_none() {
-            faults.iter_mut().for_each(without_leader);
+            written.iter_mut().for_each(without_leader);
         }
-        // A system may lack what a fault needs, such as a way to change its members.
-        faults.retain(|fault| {
-            let reason = promises.exception(kind_of(fault)).or_else(|| {
-                let planned = draft.with("faults", vec![fault.clone()]).plan();
-                planned.err().map(|error| error.message)
-            });
-            reason
-                .inspect(|it| leave_out(Some(kind_of(fault)), it))
-                .is_none()
-        });
+        for entry in entries(written).map_err(|why| anyhow!("invalid scenario {name}: {why}"))? {
+            let kind = entry.fault.kind();
+            // A system may lack what a fault needs, such as a way to change its members.
+            let unsupported = draft.with_faults(vec![entry.clone()]).probe()?.err();
+            match promises.exception(kind).or(unsupported.map(|it| it.0)) {
+                Some(reason) => leave_out(Some(kind), &reason),
+                None => faults.push(entry),
+            }
+        }
         if !faults.is_empty() || scenario.faults.is_empty() {
-            plans.push(draft.with("faults", faults).plan()?);
+            plans.push(draft.with_faults(faults).plan()?);
         } else {
             leave_out(None, "none of its faults is left");
         }

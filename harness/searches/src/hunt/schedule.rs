@@ -2,14 +2,12 @@
 
 use std::time::Duration;
 
-use ordeal_nemesis::Fault;
 use ordeal_playbook::{FaultEntry, Faults, Playbook, When};
 use ordeal_runner::Plan;
 use ordeal_yaml::units::{Count, Span};
 use rand::seq::{IndexedMutRandom, IndexedRandom};
 use rand::{Rng, RngExt};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 /// This many faults may overlap, even if the playbook's do not.
 pub(super) const AT_ONCE: usize = 3;
@@ -69,7 +67,10 @@ impl Mutator {
     pub(super) fn new(plan: &Plan) -> Mutator {
         let playbook = &plan.loaded.playbook;
         let variants = playbook.faults.iter().map(|entry| {
-            let others = retargeted(&entry.fault).filter(|it| it.obstacle(&plan.system).is_none());
+            let others = entry
+                .fault
+                .variants()
+                .filter(|it| it.obstacle(&plan.system).is_none());
             let others = others.map(|fault| FaultEntry {
                 fault,
                 ..entry.clone()
@@ -130,15 +131,6 @@ impl Mutator {
     }
 }
 
-/// The same kind of fault on other nodes. Faults that destroy data keep their targets.
-fn retargeted(fault: &Fault) -> impl Iterator<Item = Fault> {
-    let kind = fault.kind();
-    Fault::properties_of(kind)
-        .variants
-        .iter()
-        .map(move |word| serde_json::from_value(json!({kind: word})).expect("a valid fault"))
-}
-
 /// The start and the duration.
 fn times(entry: &FaultEntry) -> (Duration, Duration) {
     let at = entry.when.at.first().copied().unwrap_or_default();
@@ -162,6 +154,8 @@ fn timed(entry: &FaultEntry, at: Duration, lasts: Duration) -> FaultEntry {
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
+
+    use serde_json::json;
 
     use super::*;
 

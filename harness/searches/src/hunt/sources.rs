@@ -46,7 +46,7 @@ impl Hunter {
         let plans: Vec<Plan> = self
             .plans()
             .cloned()
-            .chain(self.scenes.demanding())
+            .chain(self.scenes.demanding()?)
             .collect();
         let (place, labs, stages) = (
             self.place.clone(),

@@ -60,7 +60,7 @@ pub fn search(
         .filter(|_| search.stages.contains(&Stage::Sweep))
     {
         let recordings = grammar.variants.iter().map(|variant| {
-            let with = serde_json::from_value(variant.keys["system"]["with"].clone())?;
+            let with = variant.playbook.system.with.clone();
             playbooks::recording(playbooks::of_system(name, with, None, seed)?, place)
         });
         match recordings.collect::<Result<_>>() {
@@ -207,7 +207,7 @@ mod tests {
             let fixed = found(&["all".into()]).unwrap();
             let mut plans = found(&["sweep".into()]).unwrap().sweeps;
             plans.extend(fixed.plans);
-            plans.push(crate::tryout::plan(system, &BTreeMap::new(), 3, &[]).unwrap());
+            plans.push(crate::tryout::plan(system, &BTreeMap::new(), Some(3), &[]).unwrap());
             let dropped = serde_json::to_string(&fixed.dropped).unwrap();
             let lines = plans.iter().map(reference::describe);
             lines.chain([dropped]).collect()
@@ -237,6 +237,7 @@ mod tests {
         };
         let unused = "  checks: {watch: watch-latest}\n  workloads: [register]";
         assert_eq!(with(unused), Ok(()));
+        assert_eq!(with("  except: []\n  nodes: [0, 3]"), Ok(()));
         for (promises, line) in [
             ("  checks: {watch: watch-lastest}", 3),
             ("  settings: {snapshot_cuont: [1, 2]}", 3),

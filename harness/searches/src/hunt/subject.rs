@@ -7,9 +7,9 @@ use anyhow::{Result, anyhow};
 use ordeal_control::cluster::{self, Kind};
 use ordeal_playbook::system_parameters;
 use ordeal_system::System;
-use ordeal_yaml::source::Source;
+use ordeal_system::workload::Load;
+use ordeal_yaml::source::{Source, from_json};
 use serde::Serialize;
-use serde_json::{Value, json};
 
 use crate::launcher::Place;
 use crate::promises::{self, Draft};
@@ -47,7 +47,7 @@ impl Dropped {
 }
 
 /// The workloads of `workloads.yml`.
-pub(super) fn standard_workloads() -> Vec<Value> {
+pub(super) fn standard_workloads() -> Vec<Load> {
     let (file, text) = ("workloads.yml".into(), include_str!("workloads.yml").into());
     Source { file, text }.parse().expect("valid workloads")
 }
@@ -70,13 +70,13 @@ impl Subject {
                 .map(|host| host.name)
                 .collect();
             self.sizes = vec![self.hosts.len()];
-            self.draft = self.draft.with("nodes", self.hosts.len());
+            self.draft = self.draft.with_nodes(self.hosts.len());
         } else if place.kind() != Kind::Lab {
             let hosts = cluster::open(&place.selector)?.hosts.into_iter();
             self.hosts = hosts.map(|host| host.name).collect();
             let fitting = self.sizes.partition_point(|it| *it <= self.hosts.len());
             self.sizes.truncate(fitting.max(1));
-            self.draft = self.draft.with("nodes", self.sizes[self.sizes.len() - 1]);
+            self.draft = self.draft.with_nodes(self.sizes[self.sizes.len() - 1]);
         }
         Ok(self)
     }
@@ -91,7 +91,7 @@ impl Subject {
 
         let standard = standard_workloads();
         let is_known = |kind: &&String| {
-            promised.workloads.contains(kind) || standard.iter().any(|it| it["kind"] == **kind)
+            promised.workloads.contains(kind) || standard.iter().any(|it| it.kind.name() == *kind)
         };
         if let Some(kind) = promised.checks.keys().find(|kind| !is_known(kind)) {
             let why = format!("the hunt has no workload `{kind}`; name it in `workloads`");
@@ -105,12 +105,11 @@ impl Subject {
             sizes = vec![1, 3];
         }
         sizes.sort_unstable();
-        let reference = json!({"use": std::path::absolute(&source.file)?, "with": with});
-        let keys = json!({"name": "hunt", "system": reference, "nodes": sizes.last()});
-        let draft = Draft { keys, seed };
+        let reference = promises::reference(&source, with)?;
+        let draft = Draft::new("hunt", reference, sizes[sizes.len() - 1], seed);
         let workloads = promises::workloads(&source, &system, &standard, &draft)?;
         let subject = Subject {
-            draft: draft.with("workloads", workloads),
+            draft: draft.with_workloads(workloads),
             source,
             system,
             sizes,
@@ -119,8 +118,10 @@ impl Subject {
         };
         for (index, fault) in subject.system.definition.promises.faults.iter().enumerate() {
             let at = ["promises".into(), "faults".into(), index.into()];
-            let plan = subject.draft.with("faults", vec![fault.clone()]).plan();
-            plan.map_err(|error| subject.source.error(&at, error.message))?;
+            let invalid = |why| subject.source.error(&at, why);
+            let entry = from_json(fault).map_err(invalid)?;
+            let plan = subject.draft.with_faults(vec![entry]).plan();
+            plan.map_err(|error| invalid(error.message))?;
         }
         Ok(subject)
     }

@@ -13,6 +13,10 @@ const SYSTEMS: [&str; 2] = [include_str!("full.yml"), include_str!("limited.yml"
 
 /// The identity of a plan, its seed and its playbook, without the path of the system file.
 pub(crate) fn describe(plan: &Plan) -> String {
+    // A replay parses the stored text, so that must lose nothing.
+    let stored = &plan.loaded.source;
+    let parsed = ordeal_playbook::parse(stored.clone()).unwrap();
+    assert_eq!(ordeal_yaml::source::write(&parsed.playbook), stored.text);
     let mut plan = plan.clone();
     plan.loaded.playbook.system.name.clear();
     let playbook = serde_json::to_string(&plan.loaded.playbook).unwrap();

@@ -1,16 +1,19 @@
 //! The runs of a sweep: the one that is recorded, and those with a real fault at one of its calls.
 
 use std::collections::BTreeMap;
+use std::num::NonZero;
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
 use ordeal_control::cluster::Kind;
 use ordeal_injector::{Call, DiskError};
-use ordeal_playbook::{FaultEntry, Faults, Playbook, Time};
+use ordeal_nemesis::{Damage, Disk, Fault, Names, PowerCut, Strict, Target};
+use ordeal_playbook::{Cue, FaultEntry, Faults, Loaded, Playbook, Time, When};
 use ordeal_runner::Plan;
-use ordeal_yaml::units::Span;
-use serde_json::{Value, json};
+use ordeal_system::workload::{self, Load, WritesPerKey};
+use ordeal_yaml::units::{Count, Rate, Span};
+use serde_json::Value;
 
 use super::points::{Model, Point};
 use crate::launcher::Place;
@@ -33,6 +36,35 @@ const KEYS_MAX: usize = 4;
 /// How often each chore is done.
 const CHORE_TURNS: usize = 2;
 
+/// How long a node stays down after a crash.
+const DOWN: Span = Span::millis(100);
+
+fn standard_workloads() -> [Load; 7] {
+    use workload::Kind;
+    [
+        Load::new(Kind::REGISTER).with_mix(&[("read", 1), ("write", 6)]),
+        // Systems can show a write before it is durable, and do not promise otherwise.
+        Load {
+            check: Some("set-acknowledged".into()),
+            ..Load::new(Kind::SET)
+        },
+        // A long transaction is more likely to cross the end of a page, where a kill can tear it.
+        Load {
+            keys: Some(2),
+            transaction_length: 8,
+            writes_per_key: Some(WritesPerKey::Exactly(128)),
+            ..Load::new(Kind::APPEND)
+        },
+        Load {
+            keys: Some(1),
+            ..Load::new(Kind::LOG).with_mix(&[("send", 12), ("poll", 1)])
+        },
+        Load::new(Kind::QUEUE).with_mix(&[("enqueue", 6), ("dequeue", 4)]),
+        Load::new(Kind::BANK),
+        Load::new(Kind::UNIQUE_IDS),
+    ]
+}
+
 /// A playbook with the workloads that a system promises. `set` has values for its parameters.
 pub fn of_system(
     name: &str,
@@ -49,31 +81,12 @@ pub fn of_system(
     ordeal_system::check_parameters(&system.definition, &with).map_err(|(_, why)| anyhow!(why))?;
     let nodes = nodes
         .or(promised.sweep.nodes)
-        .or(promised.nodes.iter().copied().min());
-    let reference = json!({"use": std::path::absolute(&source.file)?, "with": with});
-    let keys = json!({"name": system.definition.name, "system": reference, "nodes": nodes.unwrap_or(system.nodes.len())});
-    let standard = json!([
-        {"kind": "register", "mix": {"read": 1, "write": 6}},
-        // Systems can show a write before it is durable, and do not promise otherwise.
-        {"kind": "set", "check": "set-acknowledged"},
-        // A long transaction is more likely to cross the end of a page, where a kill can tear it.
-        {"kind": "append", "keys": 2, "transaction_length": 8, "writes_per_key": 128},
-        {"kind": "log", "keys": 1, "mix": {"send": 12, "poll": 1}},
-        {"kind": "queue", "mix": {"enqueue": 6, "dequeue": 4}},
-        {"kind": "bank"},
-        {"kind": "unique-ids"},
-    ]);
-    let (draft, standard) = (
-        Draft { keys, seed },
-        standard.as_array().into_iter().flatten(),
-    );
-    let workloads = promises::workloads(
-        &source,
-        &system,
-        &standard.cloned().collect::<Vec<_>>(),
-        &draft,
-    )?;
-    let mut plan = draft.with("workloads", workloads).plan()?;
+        .or(promised.nodes.iter().copied().min())
+        .unwrap_or(system.nodes.len());
+    let reference = promises::reference(&source, with)?;
+    let draft = Draft::new(&system.definition.name, reference, nodes, seed);
+    let workloads = promises::workloads(&source, &system, &standard_workloads(), &draft)?;
+    let mut plan = draft.with_workloads(workloads).plan()?;
     for load in &mut plan.loaded.playbook.workloads {
         load.add_removals(&plan.system);
     }
@@ -97,9 +110,14 @@ pub(super) fn unused_removals(plan: &Plan) -> Vec<String> {
 fn changed(plan: &Plan, change: impl FnOnce(&mut Playbook)) -> Result<Plan> {
     let mut loaded = plan.loaded.clone();
     change(&mut loaded.playbook);
+    let loaded = Loaded {
+        parameters: loaded.parameters,
+        included: loaded.included,
+        ..Loaded::of(loaded.playbook, loaded.source.file)?
+    };
     Ok(Plan {
         purpose: Some("sweep".into()),
-        ..Plan::of(loaded.written_again()?, plan.seed)?
+        ..Plan::of(loaded, plan.seed)?
     })
 }
 
@@ -107,24 +125,30 @@ fn is_promised(plan: &Plan, kind: &str) -> bool {
     plan.system.definition.promises.exception(kind).is_none()
 }
 
-fn entries(entries: impl IntoIterator<Item = Value>) -> impl Iterator<Item = FaultEntry> {
-    let entries = entries.into_iter();
-    entries.map(|it| serde_json::from_value(it).expect("a sweep writes valid entries"))
+/// A short outage that begins when the system has recovered.
+fn restart(fault: Fault) -> FaultEntry {
+    FaultEntry::new(fault, When::after_recovery().lasting(DOWN))
+}
+
+/// An outage after which the clients read everything back.
+fn with_read_back(fault: Fault, mut when: When, down: Span) -> FaultEntry {
+    when.read_back = true;
+    FaultEntry::new(fault, when.lasting(down))
 }
 
 /// In a cluster, the disks of all nodes but one stand still for a moment, so that an answer which relies on too
 /// few disks gets out. Up to three nodes take turns as that one. Only the states of a lab are rebuilt.
-fn stalls(base: &Plan, kind: Kind) -> Vec<Value> {
+fn stalls(base: &Plan, kind: Kind) -> Vec<FaultEntry> {
     let names = || base.system.nodes.iter().map(|it| &it.name);
     if kind != Kind::Lab || names().len() < 3 {
         return Vec::new();
     }
-    let turns = names()
-        .zip(["700ms", "2200ms", "3700ms"])
-        .map(|(spared, at)| {
-            let others: Vec<_> = names().filter(|it| *it != spared).collect();
-            json!({"disk": {"on": others, "stall-fsync": "700ms"}, "at": at, "for": "700ms"})
-        });
+    let stall = Span::millis(700);
+    let turns = names().zip([700, 2200, 3700]).map(|(spared, at_ms)| {
+        let others = Target::Names(names().filter(|it| *it != spared).cloned().collect());
+        let when = When::once(Span::millis(at_ms), stall);
+        FaultEntry::new(Fault::stall_fsync(others, stall), when)
+    });
     turns.collect()
 }
 
@@ -156,10 +180,13 @@ pub fn recording(base: Plan, place: &Place) -> Result<Plan> {
         .take(CHORE_TURNS * definition.chores.len());
     let step = DURING / (CHORE_TURNS * definition.chores.len() + 1) as u32;
     let chores = (1..).zip(turns).map(|(number, chore)| {
-        json!({"chore": chore, "at": format!("{}ms", (step * number).as_millis())})
+        let when = When {
+            at: vec![Span::millis((step * number).as_millis() as u64)],
+            ..When::default()
+        };
+        FaultEntry::new(Fault::chore(chore.clone()), when)
     });
-    let ends =
-        ["kill", "stop"].map(|kind| json!({kind: "all", "from": "recovery", "for": "100ms"}));
+    let ends = [Fault::kill(Target::All), Fault::stop(Target::All)].map(restart);
     // Each operation of a cluster makes calls on all its nodes.
     let rate = (RATE.0 / playbook.workloads.len()).clamp(RATE.1, RATE.2) / playbook.nodes.min(3);
     let plan = changed(base, |playbook| {
@@ -175,15 +202,19 @@ pub fn recording(base: Plan, place: &Place) -> Result<Plan> {
             if load.mix.is_empty() {
                 load.add_removals(&base.system);
             }
-            (load.clients, load.readers) = ("1n".parse().expect("a count"), None);
-            (load.rate, load.operations) = (format!("{rate}/s").parse().ok(), None);
+            (load.clients, load.readers) = (Count::per_node(1), None);
+            (load.rate, load.operations) = (Some(Rate(rate as f64)), None);
             if load.kind.is_built_in() && load.kind.total().is_none() {
                 load.keys = Some(load.keys.unwrap_or(load.kind.keys()).min(KEYS_MAX));
             }
         }
         (playbook.commands, playbook.client_hosts) = (Vec::new(), Vec::new());
-        playbook.faults =
-            Faults(entries(chores.chain(stalls(base, place.kind())).chain(ends)).collect());
+        playbook.faults = Faults(
+            chores
+                .chain(stalls(base, place.kind()))
+                .chain(ends)
+                .collect(),
+        );
         // There is no sweep without a kill.
         playbook
             .faults
@@ -207,66 +238,14 @@ pub(super) fn with_fault(
     point: &Point,
     attempt: usize,
 ) -> Result<(Plan, usize)> {
-    let step = &timeline.steps[point.step];
     let lookup = [Lookup::Anchored, Lookup::Alike, Lookup::Counted][attempt % 3];
-    let after = timeline.event(point.step, point.is_inside_write(timeline), lookup);
-    let on = if point.is_on_one_node { "there" } else { "all" };
-    let crash = |fault: &str, options: Value| json!({fault: options, "from": "start", "after": after, "for": "100ms", "read_back": true});
-    let mut faults = match point.model {
-        Model::Kill => vec![crash("kill", json!(on))],
-        Model::Ext4 | Model::Posix => {
-            let mut options =
-                json!({"on": on, "names": if point.keeps_names { "kept" } else { "lost" }});
-            if point.model == Model::Posix {
-                options["strict"] = "posix".into();
-            }
-            if point.contents.is_none()
-                || attempt.is_multiple_of(2)
-                || !is_promised(recorded, "disk")
-            {
-                vec![crash("power-cut", options)]
-            } else {
-                // A held call stops only one disk, and all its calls. This lets out each answer that waits for no sync.
-                vec![
-                    json!({"disk": {"on": "all", "stall-fsync": "1min"}, "from": "start", "after": after, "for": "2s"}),
-                    json!({"power-cut": options, "from": "previous", "at": "500ms", "for": "100ms", "read_back": true}),
-                ]
-            }
-        }
-        Model::Error => {
-            // The next sync would repair what one that has failed left out. So with EIO, these syncs fail until
-            // the power does. Otherwise the clients wait for the cut.
-            let is_sync = step.call == Call::Fsync;
-            let nth = (!is_sync || point.error != Some(DiskError::Eio)).then_some(1);
-            let error = json!({"on": "there", "fail": step.call, "error": point.error, "nth": nth, "files": step.pattern});
-            let (fault, options) = if is_sync && is_promised(recorded, "power-cut") {
-                ("power-cut", json!({"on": "all"}))
-            } else {
-                ("kill", json!("all"))
-            };
-            let (at, down) = if nth.is_some() {
-                ("500ms", "100ms")
-            } else {
-                ("300ms", "800ms")
-            };
-            // A restart keeps all nodes from other faults until the last one is up.
-            let is_in_restart = matches!(timeline.stage(point.step), Stage::End(_));
-            let crash = if is_in_restart && !attempt.is_multiple_of(2) {
-                json!({fault: options, "from": "recovery", "for": down, "read_back": true})
-            } else {
-                json!({fault: options, "from": "previous", "at": at, "for": down, "read_back": true})
-            };
-            vec![
-                json!({"disk": error, "from": "start", "after": after, "for": "1s", "read_back": is_sync && nth.is_some()}),
-                crash,
-            ]
-        }
-        Model::Damage => {
-            let options = json!({"on": timeline.nodes[step.node], "files": timeline.files(point.step), "how": "flip", "which": "largest"});
-            vec![json!({"damage": options, "from": "recovery", "for": "100ms", "read_back": true})]
-        }
+    let event = timeline.event(point.step, point.is_inside_write(timeline), lookup);
+    let at_call = When {
+        after: Some(event.into()),
+        ..When::cued(Cue::Start)
     };
-    faults.push(json!({"kill": "all", "from": "recovery", "for": "100ms"}));
+    let mut faults = faults_at(recorded, timeline, point, attempt, at_call);
+    faults.push(restart(Fault::kill(Target::All)));
     let (during, ends) = match timeline.stage(point.step) {
         _ if point.model == Model::Damage => (DURING, 0),
         Stage::FirstStart => (TAIL, 0),
@@ -289,18 +268,102 @@ pub(super) fn with_fault(
     let plan = changed(recorded, |playbook| {
         playbook.about = format!("Repeats a state of a sweep: {}.", point.describe(timeline));
         playbook.time.during = Span(during);
-        playbook.faults = Faults(
-            kept.into_iter()
-                .chain(last)
-                .chain(entries(faults))
-                .collect(),
-        );
+        playbook.faults = Faults([kept, last, faults].concat());
     })?;
     Ok((plan, index))
 }
 
+/// The entries that cause the state of a point. `at_call` waits for its call.
+fn faults_at(
+    recorded: &Plan,
+    timeline: &Timeline,
+    point: &Point,
+    attempt: usize,
+    mut at_call: When,
+) -> Vec<FaultEntry> {
+    let step = &timeline.steps[point.step];
+    let on = if point.is_on_one_node {
+        Target::There
+    } else {
+        Target::All
+    };
+    match point.model {
+        Model::Kill => vec![with_read_back(Fault::kill(on), at_call, DOWN)],
+        Model::Ext4 | Model::Posix => {
+            let names = if point.keeps_names {
+                Names::Kept
+            } else {
+                Names::Lost
+            };
+            let cut = Fault::PowerCut(PowerCut {
+                on,
+                names: Some(names),
+                strict: (point.model == Model::Posix).then_some(Strict::Posix),
+                ..PowerCut::default()
+            });
+            if point.contents.is_none()
+                || attempt.is_multiple_of(2)
+                || !is_promised(recorded, "disk")
+            {
+                return vec![with_read_back(cut, at_call, DOWN)];
+            }
+            // A held call stops only one disk, and all its calls. This lets out each answer that waits for no sync.
+            let stall = Fault::stall_fsync(Target::All, Span::seconds(60));
+            vec![
+                FaultEntry::new(stall, at_call.lasting(Span::seconds(2))),
+                with_read_back(cut, When::after_previous(Span::millis(500)), DOWN),
+            ]
+        }
+        Model::Error => {
+            // The next sync would repair what one that has failed left out. So with EIO, these syncs fail until
+            // the power does. Otherwise the clients wait for the cut.
+            let is_sync = step.call == Call::Fsync;
+            let fails_once = !is_sync || point.error != Some(DiskError::Eio);
+            let error = Fault::Disk(Disk {
+                on: Target::There,
+                fail: Some(step.call),
+                error: point.error,
+                nth: fails_once.then_some(NonZero::<u64>::MIN),
+                files: Some(step.pattern.clone()),
+                ..Disk::default()
+            });
+            let crash = if is_sync && is_promised(recorded, "power-cut") {
+                Fault::power_cut(Target::All)
+            } else {
+                Fault::kill(Target::All)
+            };
+            let (delay, down) = if fails_once {
+                (Span::millis(500), DOWN)
+            } else {
+                (Span::millis(300), Span::millis(800))
+            };
+            // A restart keeps all nodes from other faults until the last one is up.
+            let is_in_restart = matches!(timeline.stage(point.step), Stage::End(_));
+            let when = if is_in_restart && !attempt.is_multiple_of(2) {
+                When::after_recovery()
+            } else {
+                When::after_previous(delay)
+            };
+            at_call.read_back = is_sync && fails_once;
+            vec![
+                FaultEntry::new(error, at_call.lasting(Span::seconds(1))),
+                with_read_back(crash, when, down),
+            ]
+        }
+        Model::Damage => {
+            let node = Target::node(&timeline.nodes[step.node]);
+            let flip = Fault::Damage(Damage::flip_in_largest(node, timeline.files(point.step)));
+            vec![with_read_back(flip, When::after_recovery(), DOWN)]
+        }
+    }
+}
+
 /// The same run, in which the failing call of an entry is only a little late.
 pub(super) fn without_error(plan: &Plan, entry: usize) -> Result<Plan> {
-    let harmless = serde_json::from_value(json!({"disk": {"on": "there", "slow": "1ms"}}))?;
+    let harmless = Fault::Disk(Disk {
+        on: Target::There,
+        slow: Some(Span::millis(1)),
+        ..Disk::default()
+    });
     changed(plan, |playbook| playbook.faults[entry].fault = harmless)
 }

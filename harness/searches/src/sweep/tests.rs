@@ -184,7 +184,7 @@ fn a_state_is_not_rebuilt_if_the_recording_misses_writes() {
 
 #[test]
 fn an_event_names_the_call_by_its_number() {
-    let event = |lookup| timeline(5).event(4 * 2 + 3, false, lookup);
+    let event = |lookup| json!(timeline(5).event(4 * 2 + 3, false, lookup));
     assert_eq!(
         event(Lookup::Counted),
         json!({"rename": "db/a.tmp", "nth": 3})

@@ -2,12 +2,21 @@
 //! one in which the cluster grows, one with a single node, and some for each promised kind of damage.
 
 use anyhow::Result;
+use ordeal_nemesis::{Fault, Target};
+use ordeal_playbook::{Cast, Cue, FaultEntry, Until, When};
 use ordeal_runner::Plan;
+use ordeal_system::workload::Kind;
+use ordeal_system::{Change, Join};
+use ordeal_yaml::units::{Count, Span};
 use rand::Rng;
-use serde_json::{Value, json};
 
-use super::Grammar;
-use super::words::{Role, Word};
+use super::templates::{Role, Template};
+use super::{Grammar, node_names};
+
+const NAME: &str = "hunt-basics";
+
+/// How long the nodes stay down in a restart.
+const DOWN: Span = Span::millis(50);
 
 const FAULTS_PER_RUN: usize = 3;
 
@@ -16,26 +25,26 @@ const DAMAGE: (usize, u32) = (2, 4);
 
 impl Grammar {
     fn usual_size(&self) -> usize {
-        self.variants[0].keys["nodes"].as_u64().expect("a size") as usize
+        self.variants[0].playbook.nodes
     }
 
     /// The harshest first. Scenes have the changes of members.
-    fn basic_words(&self) -> Vec<&Word> {
-        let mut words: Vec<&Word> = self.sizes[&self.usual_size()].iter().collect();
-        words.retain(|it| it.role != Role::Weather && it.kind() != "membership");
-        words.sort_by_key(|it| (it.role == Role::Own, it.role == Role::Strain));
-        words
+    fn basic_templates(&self) -> Vec<&Template> {
+        let mut templates: Vec<&Template> = self.sizes[&self.usual_size()].iter().collect();
+        templates.retain(|it| it.role != Role::Background && it.kind() != "membership");
+        templates.sort_by_key(|it| (it.role == Role::Own, it.role == Role::Strain));
+        templates
     }
 
     /// The number of these runs.
     pub(in super::super) fn basics(&self) -> usize {
         self.single_faults()
-            + usize::from(self.growth().is_some())
+            + usize::from(self.growth.is_some())
             + usize::from(self.crashes_alone().next().is_some())
             + self.damages().count()
     }
 
-    fn crashes_alone(&self) -> impl Iterator<Item = &Word> {
+    fn crashes_alone(&self) -> impl Iterator<Item = &Template> {
         self.sizes
             .get(&1)
             .into_iter()
@@ -47,129 +56,146 @@ impl Grammar {
     fn alone(&self, random: &mut impl Rng) -> Result<Plan> {
         let can_stall = self.sizes[&1].iter().any(|it| it.kind() == "disk");
         let mut entries = Vec::new();
-        for word in self.crashes_alone().flat_map(|it| [it; 2]) {
-            let stall = json!({"disk": {"on": "all", "stall-fsync": "50ms"}, "from": "recovery", "until": {"writes": 150}, "for": "10s"});
-            let mut crash = word.on(&json!("all"), 1, random);
-            crash["from"] = if can_stall { "previous" } else { "recovery" }.into();
-            (crash["at"], crash["for"]) = ("500ms".into(), "50ms".into());
-            entries.extend(can_stall.then_some(stall).into_iter().chain([crash]));
+        for template in self.crashes_alone().flat_map(|it| [it; 2]) {
+            let mut when = When::after_previous(Span::millis(500)).lasting(DOWN);
+            if can_stall {
+                let until_written = When {
+                    until: Some(Until::Writes(150)),
+                    ..When::after_recovery().lasting(Span::seconds(10))
+                };
+                let stall = Fault::stall_fsync(Target::All, Span::millis(50));
+                entries.push(FaultEntry::new(stall, until_written));
+            } else {
+                when.from = Some(Cue::Recovery);
+            }
+            let crash = template.on(&Target::All, &node_names(1, &[]), random)?;
+            entries.push(FaultEntry::new(crash, when));
         }
-        let mut draft = self.variants[0].with("name", "hunt-basics");
+        let mut draft = self.variants[0].with_name(NAME);
         // Too few clients would have no writes in flight.
-        for load in draft.keys["workloads"]
-            .as_array_mut()
-            .into_iter()
-            .flatten()
-            .filter(|it| it["kind"] == "register")
-        {
-            (load["clients"], load["readers"], load["keys"]) = (10.into(), 5.into(), 1.into());
+        let loads = draft.playbook.workloads.iter_mut();
+        for load in loads.filter(|it| it.kind == Kind::REGISTER) {
+            load.clients = Count::of(10);
+            load.readers = Some(Count::of(5));
+            load.keys = Some(1);
         }
-        Ok(draft.with("nodes", 1).with("faults", entries).plan()?)
+        Ok(draft.with_nodes(1).with_faults(entries).plan()?)
     }
 
-    fn damages(&self) -> impl Iterator<Item = &Word> {
-        let words = self.sizes[&self.usual_size()]
+    fn damages(&self) -> impl Iterator<Item = &Template> {
+        let templates = self.sizes[&self.usual_size()]
             .iter()
             .filter(|it| it.kind() == "damage");
-        std::iter::repeat_n(words, DAMAGE.0).flatten()
+        std::iter::repeat_n(templates, DAMAGE.0).flatten()
     }
 
     /// A clean stop comes first. Many systems then drop the log from which they would repair their files.
-    fn damaged(&self, word: &Word, number: usize, random: &mut impl Rng) -> Result<Plan> {
-        let mut draft = self.variants[0].with("name", "hunt-basics");
+    fn damaged(&self, template: &Template, number: usize, random: &mut impl Rng) -> Result<Plan> {
+        let mut draft = self.variants[0].with_name(NAME);
         draft.seed = draft.seed.wrapping_add(number as u64);
-        draft.keys["time"]["before"] = "6s".into();
-        let mut damage = word.on(&json!("one"), self.usual_size(), random);
-        (damage["from"], damage["for"], damage["times"]) =
-            ("recovery".into(), "500ms".into(), DAMAGE.1.into());
+        draft.playbook.time.before = Span::seconds(6);
+        let mut fault = template.on(&Target::One, &node_names(self.usual_size(), &[]), random)?;
         // No system survives damage to all its nodes in turn.
-        if matches!(
-            damage["damage"]["on"].as_str(),
-            Some("one" | "leader" | "follower")
-        ) || damage["damage"]["on"].is_null()
+        if let Fault::Damage(damage) = &mut fault
+            && matches!(damage.on, Target::One | Target::Leader)
         {
-            damage["damage"]["on"] = "the-follower".into();
+            damage.on = Target::node(Cast::FOLLOWER);
         }
-        let can_stop = self.fault_kinds().any(|it| it == "stop");
-        let stop = can_stop.then(|| json!({"stop": "all", "from": "recovery", "for": "50ms"}));
-        Ok(draft
-            .with(
-                "faults",
-                stop.into_iter().chain([damage]).collect::<Value>(),
-            )
-            .plan()?)
+        let mut entries = Vec::new();
+        if self.fault_kinds().any(|it| it == "stop") {
+            let when = When::after_recovery().lasting(DOWN);
+            entries.push(FaultEntry::new(Fault::stop(Target::All), when));
+        }
+        let mut when = When::after_recovery().lasting(Span::millis(500));
+        when.times = Some(DAMAGE.1);
+        entries.push(FaultEntry::new(fault, when));
+        Ok(draft.with_faults(entries).plan()?)
     }
 
     fn single_faults(&self) -> usize {
-        (1 + self.basic_words().len().div_ceil(FAULTS_PER_RUN)).max(self.variants.len())
+        (1 + self.basic_templates().len().div_ceil(FAULTS_PER_RUN)).max(self.variants.len())
     }
 
     /// A node joins that no member has heard of. In all other runs, each node is a founder.
-    fn growth(&self) -> Option<Plan> {
-        let draft = self.variants[0].with("name", "hunt-basics");
-        let draft = draft.with("founders", self.usual_size() - 1);
-        let words = self.sizes[&self.usual_size()].iter();
-        let mut joins = [json!({"do": "add", "join": "vote-at-once"}), json!("add")].into_iter();
-        let plan = joins.find_map(|join| {
-            let faults = json!([{"membership": join, "from": "recovery"}]);
-            draft.with("faults", faults).plan().ok()
-        });
-        plan.filter(|_| words.map(Word::kind).any(|it| it == "membership"))
+    pub(super) fn plan_growth(&self) -> Result<Option<Plan>> {
+        let nodes = self.usual_size();
+        if self.sizes[&nodes]
+            .iter()
+            .all(|it| it.kind() != "membership")
+        {
+            return Ok(None);
+        }
+        let mut draft = self.variants[0].with_name(NAME);
+        draft.playbook.founders = Some(nodes - 1);
+        for join in [Join::VoteAtOnce, Join::SyncFirst] {
+            let add = Fault::membership(Change::Add, None, join);
+            let entry = FaultEntry::new(add, When::after_recovery());
+            if let Ok(plan) = draft.with_faults(vec![entry]).probe()? {
+                return Ok(Some(plan));
+            }
+        }
+        Ok(None)
     }
 
     pub(in super::super) fn basic(&self, number: usize, random: &mut impl Rng) -> Result<Plan> {
-        if let Some(plan) = self.growth().filter(|_| number == self.single_faults()) {
+        if let Some(plan) = self
+            .growth
+            .clone()
+            .filter(|_| number == self.single_faults())
+        {
             return Ok(plan);
-        } else if let Some(word) = self.damages().nth(self.basics() - 1 - number) {
-            return self.damaged(word, number, random);
+        } else if let Some(template) = self.damages().nth(self.basics() - 1 - number) {
+            return self.damaged(template, number, random);
         } else if number >= self.single_faults() {
             return self.alone(random);
         }
-        let mut draft = self.variants[number % self.variants.len()].with("name", "hunt-basics");
-        let (all, nodes, mut entries) = (self.basic_words(), self.usual_size(), Vec::new());
-        let words = number
+        let mut draft = self.variants[number % self.variants.len()].with_name(NAME);
+        let (all, nodes, mut entries) = (self.basic_templates(), self.usual_size(), Vec::new());
+        let templates = number
             .checked_sub(1)
             .and_then(|it| all.chunks(FAULTS_PER_RUN).nth(it))
             .unwrap_or_default();
-        for word in words {
+        for template in templates {
             let parts = [
-                ["the-leader", "the-follower"],
-                ["the-follower", "the-leader"],
+                [Cast::LEADER, Cast::FOLLOWER],
+                [Cast::FOLLOWER, Cast::LEADER],
             ];
             for [part, other] in parts.into_iter().take(nodes) {
-                let mut entry = word.on(&json!([part]), nodes, random);
-                if word.role == Role::Absence && word.kind() == "partition" {
-                    entry["partition"]["groups"] = json!([[part], [other, "the-rest"]]);
+                let mut fault =
+                    template.on(&Target::node(part), &node_names(nodes, &[]), random)?;
+                if let (Role::Absence, Fault::Partition(partition)) = (template.role, &mut fault) {
+                    partition.groups =
+                        vec![vec![part.into()], vec![other.into(), Cast::REST.into()]];
                 }
-                (entry["from"], entry["recast"]) = ("recovery".into(), true.into());
-                if word.role != Role::Step {
-                    entry["for"] = match (word.role, part) {
-                        // Sessions and leases outlast several elections.
-                        (Role::Absence, "the-leader") => "6s",
-                        (Role::Absence, _) => "2s",
-                        _ => "1s",
-                    }
-                    .into();
+                let mut when = When::after_recovery();
+                when.recast = true;
+                when = match (template.role, part) {
+                    (Role::Step, _) => when,
+                    // Sessions and leases outlast several elections.
+                    (Role::Absence, Cast::LEADER) => when.lasting(Span::seconds(6)),
+                    (Role::Absence, _) => when.lasting(Span::seconds(2)),
+                    _ => when.lasting(Span::seconds(1)),
+                };
+                entries.push(FaultEntry::new(fault, when));
+                if template.role == Role::Fatal {
+                    let when = When::after_previous(Span::seconds(2)).lasting(DOWN);
+                    entries.push(FaultEntry::new(Fault::kill(Target::All), when));
                 }
-                entries.push(entry);
-                entries.extend((word.role == Role::Fatal).then(
-                    || json!({"kill": "all", "from": "previous", "at": "2s", "for": "50ms"}),
-                ));
             }
         }
-        let mut workloads: Vec<Value> = self.workloads(&draft, false, random);
-        if words.is_empty() {
-            draft.keys["time"]["before"] = "5s".into();
+        let mut workloads = self.workloads(&draft, false, random)?;
+        if templates.is_empty() {
+            draft.playbook.time.before = Span::seconds(5);
             return Ok(draft.plan()?);
-        } else if words.iter().any(|it| it.kind() == "chore")
-            && workloads.iter().any(|it| it["kind"] == "watch")
+        } else if templates.iter().any(|it| it.kind() == "chore")
+            && workloads.iter().any(|it| it.kind == Kind::WATCH)
         {
             // A compaction may end a watch.
-            workloads = vec![draft.keys["workloads"][0].clone()];
+            workloads = vec![draft.playbook.workloads[0].clone()];
         }
         Ok(draft
-            .with("workloads", workloads)
-            .with("faults", entries)
+            .with_workloads(workloads)
+            .with_faults(entries)
             .plan()?)
     }
 }

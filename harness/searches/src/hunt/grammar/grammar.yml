@@ -3,12 +3,12 @@
 # NODES stands for the target. A fault that the system does not support is left out. So is one that
 # `promises.except` covers.
 #
-#   crash    ends the daemon
-#   absence  keeps a node from the others
-#   strain   makes its work harder
-#   weather  is mild enough for all nodes to work on, while other faults strike
-#   error    fails its calls; the daemon may exit
-#   step     is over once it is done; the steps of `undo` follow it
+#   crash       ends the daemon
+#   absence     keeps a node from the others
+#   strain      makes its work harder
+#   background  is mild enough for all nodes to work on, while other faults strike
+#   error       fails its calls; the daemon may exit
+#   step        is over once it is done; the steps of `undo` follow it
 faults:
   - {role: crash, weight: 8, fault: {kill: NODES}}
   - {role: crash, weight: 2, fault: {stop: NODES}}
@@ -38,9 +38,9 @@ faults:
   - {role: strain, weight: 1, fault: {clock: {on: NODES, by: {from: 50, to: 3600000, unit: ms}, back: {any: [true, false]}}}}
   - {role: strain, weight: 4, fault: {disk: {on: NODES, stall-fsync: {from: 20, to: 3000, unit: ms}}}}
   - {role: strain, weight: 1, fault: {disk: {on: NODES, slow: {from: 2, to: 200, unit: ms}}}}
-  - {role: weather, weight: 3, fault: {disk: {on: NODES, stall-fsync: {from: 20, to: 800, unit: ms}}}}
-  - {role: weather, weight: 2, fault: {delay: {on: NODES, by: {from: 5, to: 100, unit: ms}}}}
-  - {role: weather, weight: 0.5, fault: {loss: {on: NODES, share: {from: 1, to: 10, unit: "%"}}}}
+  - {role: background, weight: 3, fault: {disk: {on: NODES, stall-fsync: {from: 20, to: 800, unit: ms}}}}
+  - {role: background, weight: 2, fault: {delay: {on: NODES, by: {from: 5, to: 100, unit: ms}}}}
+  - {role: background, weight: 0.5, fault: {loss: {on: NODES, share: {from: 1, to: 10, unit: "%"}}}}
   - role: error
     weight: 6
     fault: {disk: {on: NODES, fail: {any: [write, write, fsync, fsync, create, rename]}, nth: {from: 1, to: 10}, error: {any: [eio, enospc]}}}
@@ -52,6 +52,9 @@ faults:
   - {role: step, weight: 2, fault: *remove, undo: [{membership: add-learner}, {membership: promote}]}
   - {role: step, weight: 2, fault: *remove, undo: [{membership: replace}, {membership: add}]}
   - {role: step, weight: 2, fault: {membership: {do: demote, on: NODES}}, undo: [{membership: promote}]}
+
+# There is one such fault for each chore of the system. NAME stands for its name.
+chore: {role: step, weight: 3, fault: {chore: {name: NAME, on: NODES}}}
 
 # The moments at which a fault can strike. A log line shows one (`playbook/situations.yml`). Without
 # that, a call to the disk stands for it. `after` is what brings it about. Many systems log their work only when

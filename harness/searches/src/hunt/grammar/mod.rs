@@ -11,30 +11,32 @@ mod basics;
 mod moments;
 mod settings;
 mod shape;
+mod templates;
 #[cfg(test)]
 mod tests;
-mod words;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
-use ordeal_playbook::When;
+use anyhow::{Context, Error, Result, ensure};
+use ordeal_nemesis::Target;
+use ordeal_playbook::{FaultEntry, Time, When};
 use ordeal_runner::Plan;
+use ordeal_system::workload::{Kind, Load};
 use ordeal_yaml::source::Source;
+use ordeal_yaml::units::{Count, Rate, Span};
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, RngExt};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::subject::{Dropped, Subject};
-use crate::launcher::changed;
-use crate::promises::Draft;
+use crate::promises::{Draft, Unsupported};
 use acts::Acts;
 use moments::Calls;
 use settings::Settings;
-pub(super) use words::Situation;
-use words::{Prelude, Role, Word, Words};
+pub(super) use templates::Situation;
+use templates::{Cause, Role, Template, Templates};
 
 /// The name of the episodes' playbooks.
 pub(super) const NAME: &str = "hunt";
@@ -50,7 +52,7 @@ const WORKLOADS_MAX: usize = 5;
 
 /// The share of the runs in which one workload runs as fast as it can, and for how long. Races between
 /// operations need no fault, and a fault only keeps the operations apart.
-const RUSH: (f64, &str) = (0.1, "20s");
+const RUSH: (f64, Span) = (0.1, Span::seconds(20));
 
 /// That share for a single node that promises a level of isolation.
 const RUSH_WITH_LEVEL: f64 = 0.4;
@@ -58,13 +60,13 @@ const RUSH_WITH_LEVEL: f64 = 0.4;
 /// The share of the runs that end with all of `promises.faults`, in their order.
 const OWN_FAULTS: f64 = 0.7;
 
-/// The share of the episodes that have [weather](Role::Weather).
-const WEATHER: f64 = 0.5;
+/// The share of the episodes that have a [background fault](Role::Background).
+const BACKGROUND: f64 = 0.5;
 
 /// The factor for the weights of crashes and absences, once an episode has those that it needs.
 const FURTHER_OUTAGE: f64 = 0.25;
 
-/// Faults that are valid alone can be invalid together. So a run is drawn up to this many times.
+/// A system may support faults and settings alone, but not together. So a run is drawn up to this many times.
 const DRAWS_MAX: usize = 20;
 
 /// What earlier episodes have shown.
@@ -105,7 +107,7 @@ pub(super) struct Aim {
 pub(crate) struct Grammar {
     draft: Draft,
     /// For each size of cluster, the faults that it supports.
-    sizes: BTreeMap<usize, Vec<Word>>,
+    sizes: BTreeMap<usize, Vec<Template>>,
     settings: Settings,
     /// See [`Settings::variants`]. They have the usual size of cluster.
     pub(super) variants: Vec<Draft>,
@@ -118,47 +120,63 @@ pub(crate) struct Grammar {
     has_level: bool,
     /// See [`Subject::hosts`].
     hosts: Vec<String>,
+    /// The basic run in which the cluster grows, if the system can.
+    growth: Option<Plan>,
+}
+
+/// The keys of a workload that a run draws.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Variation {
+    clients: Option<Count>,
+    readers: Option<Count>,
+    keys: Option<usize>,
+    mix: Option<BTreeMap<String, u32>>,
 }
 
 /// The kinds of faults that episodes can have.
 pub(super) fn kinds() -> Vec<String> {
-    let words = Words::standard().faults;
-    let kinds = words.iter().map(|it| it.kind().to_owned());
-    kinds.chain(["chore".to_owned()]).collect()
+    let Templates { faults, chore, .. } = Templates::standard();
+    let all = faults.iter().chain([&chore]);
+    all.map(|it| it.kind().to_owned()).collect()
 }
 
 impl Grammar {
     /// Also returns the faults that no size of cluster supports.
     pub(super) fn new(subject: &Subject) -> Result<(Grammar, Vec<Dropped>)> {
-        let (mut words, definition) = (Words::standard(), &subject.system.definition);
+        let (mut templates, definition) = (Templates::standard(), &subject.system.definition);
         let promises = &definition.promises;
-        for word in &mut words.faults {
-            if word.role == Role::Error && promises.restart_after_disk_error {
-                word.role = Role::Fatal;
+        for template in &mut templates.faults {
+            if template.role == Role::Error && promises.restart_after_disk_error {
+                template.role = Role::Fatal;
             }
         }
-        let chores = definition.chores.keys();
-        let chores = chores.map(|name| json!({"chore": {"name": name, "on": "NODES"}}));
-        words
-            .faults
-            .extend(chores.map(|it| Word::new(Role::Step, it)));
-        words.faults.extend(promises.faults.iter().map(|entry| {
+        for name in definition.chores.keys() {
+            let mut chore = templates.chore.clone();
+            chore.fault = shape::with(&chore.fault, &[("NAME".into(), name.as_str().into())]);
+            templates.faults.push(chore);
+        }
+        templates.faults.extend(promises.faults.iter().map(|entry| {
             let mut fault = entry.as_object().cloned().unwrap_or_default();
             fault.retain(|key, _| !When::KEYS.contains(&key.as_str()));
-            Word::new(Role::Own, fault.into())
+            Template::new(Role::Own, fault.into())
         }));
         let (mut sizes, mut dropped) = (BTreeMap::new(), Vec::new());
-        for &nodes in &subject.sizes {
-            let (mut usable, draft) = (Vec::new(), subject.draft.with("nodes", nodes));
-            for word in &words.faults {
+        for &nodes in subject.sizes.iter().filter(|it| **it > 0) {
+            let (mut usable, draft) = (Vec::new(), subject.draft.with_nodes(nodes));
+            for template in &templates.faults {
                 let exception = promises
-                    .exception(word.kind())
-                    .filter(|_| word.role != Role::Own);
-                match exception.or_else(|| obstacle(word, &draft, nodes)) {
-                    None => usable.push(word.clone()),
+                    .exception(template.kind())
+                    .filter(|_| template.role != Role::Own);
+                let reason = match exception {
+                    None => obstacle(template, &draft)?,
+                    some => some,
+                };
+                match reason {
+                    None => usable.push(template.clone()),
                     Some(reason) if Some(&nodes) == subject.sizes.last() => dropped.push(Dropped {
                         scenario: NAME.into(),
-                        fault: Some(word.kind().into()),
+                        fault: Some(template.kind().into()),
                         reason,
                     }),
                     Some(_) => {}
@@ -176,61 +194,50 @@ impl Grammar {
             .keys()
             .find(|it| **it >= 3)
             .or(sizes.keys().last())
-            .copied();
-        let time = json!({"before": "1s", "during": "0s", "after": "300ms"});
-        let variants = settings
-            .variants(subject)
-            .into_iter()
-            .map(|it| it.with("nodes", usual).with("time", time.clone()));
-        let grammar = Grammar {
+            .expect("there is a size");
+        let variants = settings.variants(subject).into_iter().map(|mut draft| {
+            draft.playbook.nodes = *usual;
+            draft.playbook.time = Time {
+                before: Span::seconds(1),
+                during: Span::default(),
+                after: Span::millis(300),
+            };
+            draft
+        });
+        let mut grammar = Grammar {
             variants: variants.collect(),
-            draft: subject.draft.with("name", NAME),
+            draft: subject.draft.with_name(NAME),
             sizes,
             settings,
-            situations: situations(words.situations, &promises.situations, &subject.source)?,
-            calls: words.calls,
-            rate: words.rate,
-            workloads: words.workloads,
+            situations: situations(templates.situations, &promises.situations, &subject.source)?,
+            calls: templates.calls,
+            rate: templates.rate,
+            workloads: templates.workloads,
             has_leader: definition.leader.is_some(),
             has_level: promises.level.is_some(),
             hosts: subject.hosts.clone(),
+            growth: None,
         };
+        grammar.growth = grammar.plan_growth()?;
         Ok((grammar, dropped))
     }
 
     pub(super) fn fault_kinds(&self) -> impl Iterator<Item = &str> {
-        self.sizes.values().flatten().map(Word::kind)
+        self.sizes.values().flatten().map(Template::kind)
     }
 
     /// A plan that needs all that any episode needs: the largest cluster, and each fault.
     pub(super) fn largest(&self) -> Result<Plan> {
-        let (nodes, words) = self.sizes.last_key_value().expect("there is a size");
-        let faults: Vec<Value> = words.iter().flat_map(|it| sample(it, *nodes)).collect();
-        let settings = json!([
-            self.settings,
-            self.situations.iter().map(|it| &it.log).collect::<Vec<_>>()
-        ]);
-        let draft = self
-            .draft
-            .with("nodes", *nodes)
-            .with("about", settings.to_string());
-        Ok(draft.with("faults", self.named(faults.into())).plan()?)
-    }
-
-    /// Replaces `n1`, `n2`, … by the names of the hosts.
-    fn named(&self, faults: Value) -> Value {
-        match faults {
-            Value::Array(items) => items.into_iter().map(|it| self.named(it)).collect(),
-            Value::Object(map) => map
-                .into_iter()
-                .map(|(key, it)| (key, self.named(it)))
-                .collect(),
-            other => {
-                let mut names = self.hosts.iter().zip(1..);
-                let name = names.find(|(_, number)| other == format!("n{number}"));
-                name.map_or(other, |(name, _)| name.as_str().into())
-            }
+        let (nodes, templates) = self.sizes.last_key_value().expect("there is a size");
+        let (names, mut faults) = (node_names(*nodes, &self.hosts), Vec::new());
+        for template in templates {
+            faults.extend(sample(template, &names)?);
         }
+        let mut draft = self.draft.with_nodes(*nodes).with_faults(faults);
+        // The plan's digest identifies the hunt, so it must also cover these.
+        let logs: Vec<_> = self.situations.iter().map(|it| &it.log).collect();
+        draft.playbook.about = serde_json::to_string(&(&self.settings, logs))?;
+        Ok(draft.plan()?)
     }
 
     pub(super) fn run(
@@ -241,7 +248,9 @@ impl Grammar {
     ) -> Result<(Plan, Outline)> {
         let mut drawn = self.draw(order, guide, random);
         for number in order.number + 1..order.number + DRAWS_MAX {
-            drawn = drawn.or_else(|_| self.draw(Order { number, ..order }, guide, random));
+            if drawn.as_ref().is_err_and(Error::is::<Unsupported>) {
+                drawn = self.draw(Order { number, ..order }, guide, random);
+            }
         }
         drawn.context("cannot make an episode for this system")
     }
@@ -254,6 +263,7 @@ impl Grammar {
         turns[number % turns.len()]
     }
 
+    /// Fails with [`Unsupported`] if another draw may succeed.
     fn draw(
         &self,
         order: Order,
@@ -261,60 +271,61 @@ impl Grammar {
         random: &mut impl Rng,
     ) -> Result<(Plan, Outline)> {
         let nodes = self.size(order.number);
-        let mut draft = self.draft.with("nodes", nodes);
+        let mut draft = self.draft.with_nodes(nodes);
         draft.seed = random.random::<u32>().into();
-        draft.keys["time"] = json!({"before": "500ms", "during": "500ms", "after": "500ms"});
         self.settings.draw(&mut draft, random);
         let is_rush = random.random_bool(if self.has_level && nodes == 1 {
             RUSH_WITH_LEVEL
         } else {
             RUSH.0
         });
-        if is_rush {
-            draft.keys["time"]["before"] = RUSH.1.into();
-        }
-        let workloads = self.workloads(&draft, is_rush, random);
+        let brief = Span::millis(500);
+        draft.playbook.time = Time {
+            before: if is_rush { RUSH.1 } else { brief },
+            during: brief,
+            after: brief,
+        };
+        let workloads = self.workloads(&draft, is_rush, random)?;
         // A compaction may end a watch.
-        let has_watch = workloads.iter().any(|it| it["kind"] == "watch");
-        let words = self.sizes[&nodes].iter();
-        let words: Vec<&Word> = words
+        let has_watch = workloads.iter().any(|it| it.kind == Kind::WATCH);
+        let templates = self.sizes[&nodes].iter();
+        let templates: Vec<&Template> = templates
             .filter(|it| !has_watch || it.kind() != "chore")
             .collect();
         let episodes = if is_rush { 0 } else { order.episodes };
-        let (entries, outline) = self.faults(&words, nodes, episodes, guide, random)?;
-        let plan = draft
-            .with("workloads", workloads)
-            .with("faults", self.named(entries.into()))
-            .plan()?;
+        let (entries, outline) = self.faults(&templates, nodes, episodes, guide, random)?;
+        let mut draft = draft.with_workloads(workloads).with_faults(entries);
+        let plan = draft.probe()??;
         if random.random_bool(0.7) {
             return Ok((plan, outline));
         }
-        let with_removals = changed(&plan, |playbook| {
-            for load in &mut playbook.workloads {
-                load.add_removals(&plan.system);
-            }
-        });
-        Ok((with_removals.unwrap_or(plan), outline))
+        draft.playbook = plan.loaded.playbook.clone();
+        for load in &mut draft.playbook.workloads {
+            load.add_removals(&plan.system);
+        }
+        Ok((with_other_operations(&draft)?.unwrap_or(plan), outline))
     }
 
     /// The entries of some episodes, and of the end of the run.
     fn faults(
         &self,
-        words: &[&Word],
+        templates: &[&Template],
         nodes: usize,
         episodes: usize,
         guide: &dyn Guide,
         random: &mut impl Rng,
-    ) -> Result<(Vec<Value>, Outline)> {
-        let with_role =
-            |role| -> Vec<&Word> { words.iter().copied().filter(|it| it.role == role).collect() };
-        let [weathers, crashes, own] = [Role::Weather, Role::Crash, Role::Own].map(with_role);
+    ) -> Result<(Vec<FaultEntry>, Outline)> {
+        let all = || templates.iter().copied();
+        let with_role = |role| all().filter(|it| it.role == role).collect::<Vec<_>>();
+        let [backgrounds, crashes, own] = [Role::Background, Role::Crash, Role::Own].map(with_role);
+        let names = node_names(nodes, &self.hosts);
         let mut acts = Acts {
-            words: Vec::new(),
-            weather: None,
+            templates: Vec::new(),
+            background: None,
             situations: &self.situations,
             calls: &self.calls,
             nodes,
+            names: &names,
             has_leader: self.has_leader,
             guide,
             random,
@@ -326,17 +337,18 @@ impl Grammar {
         let mut starts = vec![0];
         for episode in 1..=episodes {
             // The system's own faults may keep a node down for good.
-            let fits = |it: &&Word| {
-                it.role != Role::Weather
+            let fits = |it: &&Template| {
+                it.role != Role::Background
                     && (it.role != Role::Own || episode == episodes || crashes.is_empty())
             };
-            let usable: Vec<&Word> = words.iter().copied().filter(fits).collect();
-            acts.words = swarm(&usable, nodes, acts.random);
-            ensure!(!acts.words.is_empty(), "no fault fits the workloads");
-            let weather = weathers.choose_weighted(acts.random, |it| it.weight).ok();
-            acts.weather = weather
-                .copied()
-                .filter(|_| acts.random.random_bool(WEATHER));
+            let usable: Vec<&Template> = all().filter(fits).collect();
+            acts.templates = swarm(&usable, nodes, acts.random);
+            if acts.templates.is_empty() {
+                return Err(Unsupported("no fault fits the workloads".into()).into());
+            }
+            let mild = backgrounds.choose_weighted(acts.random, |it| it.weight);
+            let mild = mild.ok().copied();
+            acts.background = mild.filter(|_| acts.random.random_bool(BACKGROUND));
             starts.extend((episode > 1).then_some(acts.entries.len()));
             acts.draw();
         }
@@ -347,81 +359,105 @@ impl Grammar {
             acts.end_with_own(&own);
         }
         let Acts { entries, aims, .. } = acts;
+        let entries = entries.into_iter().collect::<Result<_>>()?;
         Ok((entries, Outline { starts, end, aims }))
     }
 
     /// The first workload is the most basic one, and takes part in most runs.
-    fn workloads(&self, draft: &Draft, is_rush: bool, random: &mut impl Rng) -> Vec<Value> {
-        let mut loads = self.draft.keys["workloads"]
-            .as_array()
-            .cloned()
-            .unwrap_or_default();
+    fn workloads(&self, draft: &Draft, is_rush: bool, random: &mut impl Rng) -> Result<Vec<Load>> {
+        let mut loads = self.draft.playbook.workloads.clone();
         let kept = usize::from(random.random_bool(0.6));
         loads[kept..].shuffle(random);
         if is_rush && self.has_level {
-            loads.sort_by_key(|it| it["level"].is_null());
+            loads.sort_by_key(|it| it.level.is_none());
         }
         let count = loads
             .iter()
             .filter(|_| !is_rush && random.random_bool(0.67))
             .count();
         loads.truncate(count.clamp(1, WORKLOADS_MAX));
-        let rate = shape::draw(&self.rate, random).as_u64().unwrap_or_default();
+        let rate: u64 = shape::convert(&shape::draw(&self.rate, random))?;
         let rate = (rate / loads.len() as u64).max(30);
         for load in &mut loads {
             // Without a rate, a queue builds up a backlog that takes minutes to drain.
-            let has_rate = !is_rush || load["kind"] == "queue";
-            load["rate"] = json!(has_rate.then(|| format!("{rate}/s")));
-            let Some(keys) = load["kind"].as_str().and_then(|it| self.workloads.get(it)) else {
+            let has_rate = !is_rush || load.kind == Kind::QUEUE;
+            load.rate = has_rate.then_some(Rate(rate as f64));
+            let Some(keys) = self.workloads.get(load.kind.name()) else {
                 continue;
             };
-            let mut varied = load.clone();
-            for (key, value) in shape::draw(keys, random).as_object().into_iter().flatten() {
-                varied[key] = value.clone();
-            }
-            if draft.with("workloads", vec![varied.clone()]).plan().is_ok() {
+            let drawn: Variation = shape::convert(&shape::draw(keys, random))?;
+            let varied = Load {
+                clients: drawn.clients.unwrap_or(load.clients),
+                readers: drawn.readers.or(load.readers),
+                keys: drawn.keys.or(load.keys),
+                mix: drawn.mix.unwrap_or_else(|| load.mix.clone()),
+                ..load.clone()
+            };
+            if with_other_operations(&draft.with_workloads(vec![varied.clone()]))?.is_some() {
                 *load = varied;
             }
         }
-        loads
+        Ok(loads)
     }
 }
 
+/// Plans workloads whose mix has changed. None if the system lacks an operation, or the model that `promises.checks`
+/// names does.
+fn with_other_operations(draft: &Draft) -> Result<Option<Plan>> {
+    let has_own_model = draft.playbook.workloads.iter().any(|it| it.check.is_some());
+    match draft.probe() {
+        Err(_) if has_own_model => Ok(None),
+        probed => Ok(probed?.ok()),
+    }
+}
+
+/// The names of a cluster's nodes. Without `hosts`, they are those of a lab.
+fn node_names(nodes: usize, hosts: &[String]) -> Vec<String> {
+    let name = |at: usize| {
+        hosts
+            .get(at)
+            .cloned()
+            .unwrap_or_else(|| format!("n{}", at + 1))
+    };
+    (0..nodes).map(name).collect()
+}
+
 /// The few faults of an episode. Most acts need a crash, and in a cluster an absence.
-fn swarm<'a>(all: &[&'a Word], nodes: usize, random: &mut impl Rng) -> Vec<&'a Word> {
+fn swarm<'a>(all: &[&'a Template], nodes: usize, random: &mut impl Rng) -> Vec<&'a Template> {
     let basic = [Role::Crash, Role::Absence]
         .into_iter()
         .take(nodes)
         .map(Some);
     let free = std::iter::repeat_n(None, random.random_range(1..=3));
-    let mut words: Vec<&Word> = Vec::new();
+    let mut templates: Vec<&Template> = Vec::new();
     for role in basic.chain(free) {
-        let fits = |it: &&&Word| {
-            role.is_none_or(|role| it.role == role) && words.iter().all(|own| own.fault != it.fault)
+        let fits = |it: &&&Template| {
+            role.is_none_or(|role| it.role == role)
+                && templates.iter().all(|own| own.fault != it.fault)
         };
-        let left: Vec<&Word> = all.iter().filter(fits).copied().collect();
-        let weight = |it: &&Word| match (role, it.role) {
+        let left: Vec<&Template> = all.iter().filter(fits).copied().collect();
+        let weight = |it: &&Template| match (role, it.role) {
             (None, Role::Crash | Role::Absence) => it.weight * FURTHER_OUTAGE,
             _ => it.weight,
         };
-        words.extend(left.choose_weighted(random, weight).ok());
+        templates.extend(left.choose_weighted(random, weight).ok());
     }
-    words
+    templates
 }
 
 /// The entries of all steps of a fault, on a fixed node.
-fn sample(word: &Word, nodes: usize) -> Vec<Value> {
+fn sample(template: &Template, nodes: &[String]) -> Result<Vec<FaultEntry>> {
     let mut random = ordeal_system::generator::random(0, "sample", 0);
-    let entries = word.steps().map(|step| {
-        let mut entry = step.on(&json!(["n1"]), nodes, &mut random);
-        entry["from"] = "recovery".into();
-        entry
+    let entries = template.steps().map(|step| {
+        let fault = step.on(&Target::node(&nodes[0]), nodes, &mut random)?;
+        Ok(FaultEntry::new(fault, When::after_recovery()))
     });
     entries.collect()
 }
 
 /// Why a system cannot have a fault, such as for want of a way to change its members.
-fn obstacle(word: &Word, draft: &Draft, nodes: usize) -> Option<String> {
+fn obstacle(template: &Template, draft: &Draft) -> Result<Option<String>> {
+    let nodes = draft.playbook.nodes;
     let between_nodes = [
         "partition",
         "loss",
@@ -433,11 +469,14 @@ fn obstacle(word: &Word, draft: &Draft, nodes: usize) -> Option<String> {
         "message",
         "membership",
     ];
-    if nodes == 1 && between_nodes.contains(&word.kind()) {
-        Some("the system has only one node".into())
-    } else {
-        let planned = draft.with("faults", sample(word, nodes)).plan();
-        planned.err().map(|error| error.message)
+    if nodes == 1 && between_nodes.contains(&template.kind()) {
+        return Ok(Some("the system has only one node".into()));
+    }
+    let entries = sample(template, &node_names(nodes, &[]))?;
+    match draft.with_faults(entries).probe() {
+        // A fault of `promises.faults` may need its own schedule, as `there` needs its `after`.
+        Err(error) if template.role == Role::Own => Ok(Some(error.message)),
+        probed => Ok(probed?.err().map(|it| it.0)),
     }
 }
 
@@ -454,7 +493,7 @@ fn situations(
         }
         let log = Some(log.clone());
         match all.iter_mut().find(|it| it.name == *name) {
-            Some(standard) if standard.after == Prelude::Start => {
+            Some(standard) if standard.after == Cause::Start => {
                 let at = ["promises".into(), "situations".into(), name.as_str().into()];
                 Err(source.error(
                     &at,
@@ -464,7 +503,7 @@ fn situations(
             Some(standard) => standard.log = log,
             None => all.push(Situation {
                 name: name.clone(),
-                after: Prelude::Nothing,
+                after: Cause::Nothing,
                 log,
                 files: None,
                 worth: None,

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use anyhow::Result;
 use rand::Rng;
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::super::subject::Subject;
 use super::shape;
@@ -27,10 +27,12 @@ impl Settings {
                 subject.source.error(&at, why)
             };
             let (shape, extremes) = match (values.as_array(), shape::range(values)) {
-                (Some(all), _) if !all.is_empty() => (json!({"any": all}), all.clone()),
+                (Some(all), _) if !all.is_empty() => {
+                    (Value::from_iter([("any", all.clone())]), all.clone())
+                }
                 (_, Some((from, to))) => {
-                    let only = |it| json!({"from": it, "to": it, "unit": values["unit"]});
-                    (values.clone(), vec![only(from), only(to)])
+                    let extremes = [from, to].map(|it| shape::exactly(values, it));
+                    (values.clone(), extremes.into())
                 }
                 _ => Err(invalid(
                     "expected a list of values, or a range such as {from: 10, to: 1000}".into(),
@@ -70,7 +72,7 @@ impl Settings {
                     (Some(all), _) => all[number % all.len()].clone(),
                     (_, Some((from, to))) if number == 0 => {
                         let low = (from as f64 * (to as f64 / from as f64).cbrt()) as u64;
-                        json!({"from": low, "to": low, "unit": values["unit"]})
+                        shape::exactly(values, low)
                     }
                     _ => values.clone(),
                 };
@@ -84,8 +86,13 @@ impl Settings {
         for (name, value) in of_sweep.filter(|it| !subject.fixed.contains(it.0)) {
             set(&mut variants[0], name, value.clone());
         }
-        let mut seen = std::collections::BTreeSet::new();
-        variants.retain(|it| seen.insert(it.keys.to_string()));
+        let mut seen = Vec::new();
+        variants.retain(|variant| {
+            let with = &variant.playbook.system.with;
+            let is_new = !seen.contains(with);
+            seen.push(with.clone());
+            is_new
+        });
         variants
     }
 
@@ -106,6 +113,6 @@ fn set(draft: &mut Draft, key: &str, value: Value) {
         one => vec![one],
     };
     for (name, value) in names(key).zip(values) {
-        draft.keys["system"]["with"][name] = value;
+        draft.playbook.system.with.insert(name.into(), value);
     }
 }

@@ -3,8 +3,10 @@
 //! `{any: [a, b]}` is one of these. `{from: 1, to: 500, unit: ms}` is a whole number, with each order of
 //! magnitude equally likely.
 
+use anyhow::{Result, anyhow};
 use rand::seq::IndexedRandom;
 use rand::{Rng, RngExt};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 pub(super) fn draw(shape: &Value, random: &mut impl Rng) -> Value {
@@ -28,6 +30,19 @@ pub(super) fn draw(shape: &Value, random: &mut impl Rng) -> Value {
     }
 }
 
+/// Converts a drawn value to its type. A failure is a mistake in its template.
+pub(super) fn convert<T: DeserializeOwned>(drawn: &Value) -> Result<T> {
+    ordeal_yaml::source::from_json(drawn).map_err(|why| anyhow!("cannot use {drawn}: {why}"))
+}
+
+/// A range that is reduced to one number, with the same unit.
+pub(super) fn exactly(range: &Value, number: u64) -> Value {
+    let mut range = range.clone();
+    range["from"] = number.into();
+    range["to"] = number.into();
+    range
+}
+
 pub(super) fn range(shape: &Value) -> Option<(u64, u64)> {
     let (from, to) = (shape["from"].as_u64()?, shape["to"].as_u64()?);
     (1..=to).contains(&from).then_some((from, to))
@@ -38,17 +53,21 @@ pub(super) fn magnitude(from: f64, to: f64, random: &mut impl Rng) -> f64 {
     from * (to / from).powf(random.random::<f64>())
 }
 
-/// A copy in which a word is replaced wherever it is a value.
-pub(super) fn with(value: &Value, word: &str, by: &Value) -> Value {
+/// A copy in which each placeholder is replaced wherever it is a value.
+pub(super) fn with(value: &Value, replacements: &[(String, Value)]) -> Value {
     match value {
         Value::Object(keys) => {
             let changed = keys
                 .iter()
-                .map(|(key, it)| (key.clone(), with(it, word, by)));
+                .map(|(key, it)| (key.clone(), with(it, replacements)));
             Value::Object(changed.collect())
         }
-        Value::Array(items) => items.iter().map(|it| with(it, word, by)).collect(),
-        _ if value == word => by.clone(),
-        _ => value.clone(),
+        Value::Array(items) => items.iter().map(|it| with(it, replacements)).collect(),
+        _ => {
+            let found = replacements
+                .iter()
+                .find(|(placeholder, _)| value == placeholder);
+            found.map_or(value, |(_, by)| by).clone()
+        }
     }
 }

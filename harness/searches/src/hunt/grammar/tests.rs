@@ -1,7 +1,7 @@
 use std::collections::BTreeSet;
 
 use ordeal_playbook::Cue;
-use ordeal_yaml::units::Span;
+use serde_json::json;
 
 use super::super::reach::Reach;
 use super::*;
@@ -286,6 +286,35 @@ fn steering_aims_at_more_pairs_of_situation_and_fault() {
 fn a_system_that_need_not_survive_kills_gets_no_overlapping_restarts() {
     let has_restarts = |system| grammar(system, &[]).fault_kinds().any(|it| it == "restart");
     assert!(has_restarts("etcd") && !has_restarts("galera"));
+}
+
+#[test]
+fn a_mistake_in_a_template_is_an_error_and_not_an_unsupported_fault() {
+    let draft = Subject::find("etcd", &BTreeMap::new(), 1).unwrap().draft;
+    let obstacle = |fault| obstacle(&Template::new(Role::Strain, fault), &draft);
+    assert_eq!(obstacle(json!({"kill": "NODES"})).unwrap(), None);
+    let unsupported = obstacle(json!({"chore": "missing"})).unwrap();
+    assert!(unsupported.unwrap().contains("missing"));
+    for (mistake, message) in [
+        (json!({"disk": {"stall-sync": "1s"}}), "unknown field"),
+        (json!({"disk": {"on": "NODES"}}), "expected one of slow"),
+        (json!({"kill": "there"}), "needs an event"),
+    ] {
+        let error = obstacle(mistake).unwrap_err().to_string();
+        assert!(error.contains(message), "{error}");
+    }
+}
+
+#[test]
+fn a_mistake_in_an_episode_is_not_drawn_again() {
+    let mut grammar = grammar("etcd", &[]);
+    // The first draw has three nodes. The second would succeed, with another size.
+    for template in grammar.sizes.get_mut(&3).unwrap() {
+        template.fault = json!({"kil": "NODES"});
+    }
+    let mut random = ordeal_system::generator::random(1, "test", 0);
+    let drawn = grammar.run(order(0, 1), &Reach::default(), &mut random);
+    assert!(format!("{:#}", drawn.unwrap_err()).contains("unknown word `kil`"));
 }
 
 #[test]

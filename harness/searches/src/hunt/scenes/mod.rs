@@ -17,13 +17,12 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use ordeal_checker::Verdict;
-use ordeal_playbook::scenes;
+use ordeal_playbook::{Until, scenes};
 use ordeal_runner::Plan;
 use ordeal_runner::checks::scenes::beginning;
 use ordeal_store::verdict::{FaultRecord, RECOVERY};
 use ordeal_system::Scene;
 use regex_lite::Regex;
-use serde_json::json;
 
 use super::grammar::Grammar;
 use super::passes::Pass;
@@ -87,17 +86,18 @@ impl Scenes {
             );
         }
         known.retain(|name, _| chosen.is_empty() || chosen.contains(&name.as_str()));
-        let (playbooks, mut all) = (
-            Playbooks::new(grammar.variants.clone(), &definition.promises),
-            Vec::new(),
-        );
-        for (name, (scene, mut ways)) in known {
-            let (mut obstacle, is_own) = (None, definition.promises.scenes.contains_key(&name));
-            ways.retain_mut(|way| {
-                playbooks.lengthen(&scene, way);
-                let why = playbooks.obstacle(subject, &scene, way, is_own);
-                why.map(|it| obstacle = Some(it)).is_none()
-            });
+        let playbooks = Playbooks::new(grammar.variants.clone(), &definition.promises)?;
+        let mut all = Vec::new();
+        for (name, (scene, candidates)) in known {
+            let is_own = definition.promises.scenes.contains_key(&name);
+            let (mut ways, mut obstacle) = (Vec::new(), None);
+            for mut way in candidates {
+                playbooks.lengthen(&scene, &mut way);
+                match playbooks.obstacle(subject, &scene, &way, is_own)? {
+                    None => ways.push(way),
+                    why => obstacle = why,
+                }
+            }
             if let Some(why) = obstacle.clone().filter(|_| is_own) {
                 Err(subject.source.error(
                     &["promises".into(), "scenes".into(), name.as_str().into()],
@@ -133,11 +133,12 @@ impl Scenes {
     }
 
     /// The plans that may need more than the episodes do, such as the files of an upgrade or a spare node.
-    pub(super) fn demanding(&self) -> impl Iterator<Item = Plan> {
+    pub(super) fn demanding(&self) -> Result<Vec<Plan>> {
         let all = self.all.iter().filter(|it| it.variant == 0);
         let ways = all.flat_map(|it| it.ways.iter().map(|way| (&it.scene, way)));
         ways.filter(|(_, way)| way.has_upgrade() || way.has_spare())
-            .filter_map(|(scene, way)| self.playbooks.rehearsal(0, scene, way).ok())
+            .map(|(scene, way)| self.playbooks.rehearsal(0, scene, way))
+            .collect()
     }
 
     pub(super) fn draw(&mut self) -> Result<Option<(Task, Plan)>> {
@@ -310,7 +311,7 @@ impl Scenes {
             steps.extend(calls.steps(part));
             steps.extend(self.message_kinds.iter().map(|kind| Step {
                 part: part.clone(),
-                event: json!({"message": kind}),
+                event: Until::Message(kind.clone()),
                 call: None,
                 is_usual: true,
                 position: 0,

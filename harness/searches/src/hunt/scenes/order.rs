@@ -34,7 +34,7 @@ impl Scenes {
         }
         let step = strike
             .step()
-            .map(|it| format!("{} {}", it.part, it.event))
+            .map(|it| format!("{} {}", it.part, it.event_key()))
             .unwrap_or_default();
         is_in_shard(
             &format!("{name} {variant} {step} {}", strike.kind()),

@@ -2,16 +2,18 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::Result;
+use ordeal_nemesis::{Fault, Target};
 use ordeal_playbook::scenes::Way;
-use ordeal_playbook::{Cast, Cue, FaultEntry};
+use ordeal_playbook::{Availability, Cast, Cue, FaultEntry, When};
 use ordeal_runner::{CallsFor, Plan};
-use ordeal_system::{Promises, Scene};
-use serde_json::{Value, json};
+use ordeal_system::workload::{Kind, Load};
+use ordeal_system::{Change, Join, Promises, Scene};
+use ordeal_yaml::units::{Count, Rate};
 
-use super::strikes::{Blow, Strike, lag, slowness};
+use super::strikes::{DOWN, StepFault, Strike, lag, slowness};
 use crate::hunt::subject::Subject;
-use crate::promises::Draft;
+use crate::promises::{Draft, Probed, Unsupported};
 
 /// Writes count as failed when they time out, so an outage shows this much later.
 const PROOF_OF_OUTAGE: Duration = Duration::from_secs(8);
@@ -23,110 +25,113 @@ pub(super) struct Playbooks {
     pub(super) drafts: Vec<Draft>,
     promises: Promises,
     /// These make a voter again of a node that an interrupted change has left out.
-    repairs: Vec<Value>,
+    repairs: Vec<FaultEntry>,
     can_transfer: bool,
     can_kill: bool,
     /// For each entry of [`slowness`], true if the system supports it.
     can_slow: [bool; 2],
 }
 
-fn next(mut fault: Value) -> Value {
-    fault["from"] = "recovery".into();
-    fault
+fn change(change: Change, on: Option<Target>, join: Join) -> FaultEntry {
+    FaultEntry::new(Fault::membership(change, on, join), When::after_recovery())
+}
+
+fn transfer(to: Option<Target>) -> FaultEntry {
+    change(Change::Transfer, to, Join::default())
+}
+
+fn restart(on: Target) -> FaultEntry {
+    FaultEntry::new(Fault::kill(on), When::after_recovery().lasting(DOWN))
+}
+
+fn removes_voter(entry: &FaultEntry) -> bool {
+    let removals = [Change::Remove, Change::Replace, Change::Demote];
+    matches!(&entry.fault, Fault::Membership(it) if removals.contains(&it.change))
 }
 
 impl Playbooks {
-    pub(super) fn new(drafts: Vec<Draft>, promises: &Promises) -> Playbooks {
-        let mut all = Playbooks {
+    pub(super) fn new(drafts: Vec<Draft>, promises: &Promises) -> Result<Playbooks> {
+        let all = Playbooks {
             drafts,
             promises: promises.clone(),
             ..Playbooks::default()
         };
-        let works = |entry: &Value| all.plan(&all.drafts[0], 0, vec![entry.clone()]).is_ok();
-        let [add, promote, transfer] =
-            ["add", "promote", "transfer"].map(|it| next(json!({"membership": it})));
-        let add = if works(&add) {
-            add
-        } else {
-            next(json!({"membership": {"do": "add", "join": "vote-at-once"}}))
+        let supported = |entry: FaultEntry| -> Result<Option<FaultEntry>> {
+            let probed = all.probe(&all.drafts[0], 0, vec![entry.clone()])?;
+            Ok(probed.is_ok().then_some(entry))
         };
-        (all.repairs, all.can_transfer, all.can_kill, all.can_slow) = (
-            [add, promote].into_iter().filter(works).collect(),
-            works(&transfer) && all.nodes() > 1,
-            works(&next(json!({"kill": "all"}))),
-            slowness(Cue::Recovery, 1, all.nodes())
-                .map(|it| works(&it) && (all.nodes() > 1 || it["delay"].is_null())),
-        );
-        all
+        let add = supported(change(Change::Add, None, Join::SyncFirst))?;
+        let add = add.or(supported(change(Change::Add, None, Join::VoteAtOnce))?);
+        let promote = supported(change(Change::Promote, None, Join::default()))?;
+        let [stall, delay] = slowness(Cue::Recovery, 1, all.nodes());
+        let is_cluster = all.nodes() > 1;
+        Ok(Playbooks {
+            repairs: add.into_iter().chain(promote).collect(),
+            can_transfer: is_cluster && supported(transfer(None))?.is_some(),
+            can_kill: supported(restart(Target::All))?.is_some(),
+            can_slow: [
+                supported(stall)?.is_some(),
+                is_cluster && supported(delay)?.is_some(),
+            ],
+            ..all
+        })
     }
 
-    pub(super) fn nodes(&self) -> u64 {
-        self.drafts[0].keys["nodes"].as_u64().unwrap_or_default()
+    pub(super) fn nodes(&self) -> usize {
+        self.drafts[0].playbook.nodes
     }
 
     /// The first workload makes the writes that a scene needs. Watchers always take part, because they stay with a node
     /// through its scene. The other workloads take turns.
-    fn workloads(draft: &Draft, number: usize) -> Vec<Value> {
-        let all = draft.keys["workloads"].as_array().into_iter().flatten();
-        let mut all = all.cloned();
+    fn workloads(draft: &Draft, number: usize) -> Vec<Load> {
+        let mut all = draft.playbook.workloads.iter().cloned();
         let mut loads = Vec::from_iter(all.next());
-        let (watches, others): (Vec<Value>, Vec<Value>) = all.partition(|it| it["kind"] == "watch");
+        let (watches, others): (Vec<Load>, Vec<Load>) = all.partition(|it| it.kind == Kind::WATCH);
         loads.extend(watches);
         loads.extend(others.into_iter().cycle().nth(number));
-        for (at, load) in loads.iter_mut().enumerate() {
-            load["rate"] = if at == 0 { "90/s" } else { "20/s" }.into();
-            let own = match load["kind"].as_str() {
-                Some("register") => {
-                    json!({"clients": "3n", "readers": "1n", "mix": {"read": 1, "write": 9}})
-                }
+        let loads = loads.into_iter().enumerate().map(|(at, mut load)| {
+            load.rate = Some(Rate(if at == 0 { 90.0 } else { 20.0 }));
+            if load.kind == Kind::REGISTER {
+                load.clients = Count::per_node(3);
+                load.readers = Some(Count::per_node(1));
+                load.with_mix(&[("read", 1), ("write", 9)])
+            } else if load.kind == Kind::WATCH {
+                load.clients = Count::per_node(6);
+                load.readers = Some(Count::per_node(4));
+                load.keys = Some(4);
+                load.rate = Some(Rate(50.0));
                 // A compaction would end the watches on a node that lags.
-                Some("watch") => {
-                    json!({"clients": "6n", "readers": "4n", "keys": 4, "rate": "50/s", "mix": {"write": 20, "watch": 1}})
-                }
-                _ => continue,
-            };
-            for (key, value) in own.as_object().into_iter().flatten() {
-                load[key] = value.clone();
+                load.with_mix(&[("write", 20), ("watch", 1)])
+            } else {
+                load
             }
-        }
-        loads
+        });
+        loads.collect()
     }
 
     /// The founders of a scene's cluster, and all its nodes.
     pub(super) fn size(&self, scene: &Scene, way: &Way) -> (usize, usize) {
-        let voters = scene.voters.unwrap_or(self.nodes() as usize);
+        let voters = scene.voters.unwrap_or(self.nodes());
         (voters, voters + usize::from(way.has_spare()))
     }
 
     fn draft(&self, variant: usize, scene: &Scene, way: &Way) -> Draft {
         let (founders, nodes) = self.size(scene, way);
-        let draft = self.drafts[variant].with("nodes", nodes);
-        if founders < nodes {
-            draft.with("founders", founders)
-        } else {
-            draft
-        }
+        self.drafts[variant].with(|playbook| {
+            playbook.nodes = nodes;
+            playbook.founders = (founders < nodes).then_some(founders);
+        })
     }
 
-    fn plan(&self, draft: &Draft, number: usize, faults: Vec<Value>) -> Result<Plan> {
-        let mut draft = draft.with("name", "hunt-scene");
+    /// A fault that the system need not survive counts as unsupported.
+    fn probe(&self, draft: &Draft, number: usize, faults: Vec<FaultEntry>) -> Probed {
+        let mut kinds = faults.iter().map(|it| it.fault.kind());
+        let exception = kinds.find_map(|kind| self.promises.exception(kind));
+        let mut draft = draft.with_name("hunt-scene").with_faults(faults);
         draft.seed = draft.seed.wrapping_add(number as u64);
-        let loads = Self::workloads(&draft, number);
-        let plan = draft
-            .with("workloads", loads)
-            .with("faults", faults)
-            .plan()
-            .map_err(|it| anyhow::anyhow!(it.message))?;
-        if let Some(why) = plan
-            .loaded
-            .playbook
-            .faults
-            .iter()
-            .find_map(|it| self.promises.exception(it.fault.kind()))
-        {
-            bail!(why);
-        }
-        Ok(plan)
+        draft.playbook.workloads = Self::workloads(&draft, number);
+        let planned = draft.probe()?;
+        Ok(planned.and_then(|plan| exception.map_or(Ok(plan), |why| Err(Unsupported(why)))))
     }
 
     /// Lets the faults of a scene last long enough to prove an outage.
@@ -151,22 +156,35 @@ impl Playbooks {
         scene: &Scene,
         way: &Way,
         is_own: bool,
-    ) -> Option<String> {
+    ) -> Result<Option<String>> {
         let (voters, nodes) = self.size(scene, way);
-        if !is_own && voters < 3 && way.entries.iter().any(Cast::is_needed_by) {
-            Some("it needs three nodes".into())
-        } else if (1..nodes).contains(&subject.hosts.len()) {
-            Some(format!("it needs {nodes} hosts"))
-        } else if !subject.sizes.contains(&voters) {
-            Some(format!("it needs {voters} in `promises.nodes`"))
-        } else if !is_own && way.has_damage() && !self.promises.survives_emptied_disk {
-            Some("it needs `promises.survives_emptied_disk`".into())
-        } else {
-            self.rehearsal(0, scene, way).err().map(|it| it.to_string())
-        }
+        Ok(
+            if !is_own && voters < 3 && way.entries.iter().any(Cast::is_needed_by) {
+                Some("it needs three nodes".into())
+            } else if (1..nodes).contains(&subject.hosts.len()) {
+                Some(format!("it needs {nodes} hosts"))
+            } else if !subject.sizes.contains(&voters) {
+                Some(format!("it needs {voters} in `promises.nodes`"))
+            } else if !is_own && way.has_damage() && !self.promises.survives_emptied_disk {
+                Some("it needs `promises.survives_emptied_disk`".into())
+            } else {
+                match self.probe_rehearsal(0, scene, way) {
+                    Err(mistake) if is_own => Some(mistake.message),
+                    probed => probed?.err().map(|it| it.0),
+                }
+            },
+        )
     }
 
     pub(super) fn rehearsal(&self, variant: usize, scene: &Scene, way: &Way) -> Result<Plan> {
+        let plan = self.probe_rehearsal(variant, scene, way)??;
+        Ok(Plan {
+            records_calls: (!plan.system.definition.data.is_empty()).then_some(CallsFor::Steps),
+            ..plan
+        })
+    }
+
+    fn probe_rehearsal(&self, variant: usize, scene: &Scene, way: &Way) -> Probed {
         let mut draft = self.draft(variant, scene, way);
         // Only here, because a strike can take the majority away.
         if let Some(within) = self
@@ -174,23 +192,21 @@ impl Playbooks {
             .available_within
             .filter(|_| scene.keeps_majority)
         {
-            let kinds: Vec<_> = way.entries.iter().map(|it| it.fault.kind()).collect();
-            draft = draft.with(
-                "expect",
-                json!({"available": {"within": within, "despite": kinds}}),
-            );
+            let kinds = way.entries.iter().map(|it| it.fault.kind().to_owned());
+            let despite = kinds.collect();
+            draft.playbook.expect.available = Some(Availability {
+                within,
+                despite,
+                during: None,
+            });
         }
-        let plan = self.plan(&draft, 0, way.entries.iter().map(|it| json!(it)).collect())?;
-        Ok(Plan {
-            records_calls: (!plan.system.definition.data.is_empty()).then_some(CallsFor::Steps),
-            ..plan
-        })
+        self.probe(&draft, 0, way.entries.clone())
     }
 
     /// The entries of a strike. None are left if the system need not survive it.
-    fn entries(&self, way: &Way, strike: &Strike) -> Vec<Value> {
-        let (step, blow) = match strike {
-            Strike::At { step, blow } => (step, *blow),
+    fn entries(&self, way: &Way, strike: &Strike) -> Vec<FaultEntry> {
+        let (step, fault) = match strike {
+            Strike::At { step, fault } => (step, *fault),
             Strike::Slow { lasts_ms } => {
                 let all = slowness(way.cue, *lasts_ms, self.nodes())
                     .into_iter()
@@ -201,16 +217,15 @@ impl Playbooks {
                 return Vec::from_iter(self.can_slow[0].then(|| lag(way.cue, *lasts_ms, part)));
             }
         };
-        let is_promised = |entry: &Value| {
-            let mut keys = entry.as_object().into_iter().flatten();
-            keys.all(|(key, _)| self.promises.exception(key).is_none())
-                && match blow {
-                    Blow::Error => !self.promises.restart_after_disk_error,
-                    Blow::LostLink => self.nodes() > 1,
+        let is_promised = |entry: &FaultEntry| {
+            self.promises.exception(entry.fault.kind()).is_none()
+                && match fault {
+                    StepFault::Error => !self.promises.restart_after_disk_error,
+                    StepFault::LostLink => self.nodes() > 1,
                     _ => true,
                 }
         };
-        Vec::from_iter(blow.entry(step, way.cue).filter(is_promised))
+        Vec::from_iter(fault.entry(step, way.cue).filter(is_promised))
     }
 
     pub(super) fn allows(&self, way: &Way, strike: &Strike) -> bool {
@@ -229,37 +244,21 @@ impl Playbooks {
         let (mut faults, mut entries) = (Vec::new(), Vec::new());
         for (way, strike) in acts {
             let at = faults.len() + way.anchor + 1;
-            faults.extend(way.entries.iter().map(|it| json!(it)));
+            faults.extend(way.entries.iter().cloned());
             faults.splice(at..at, self.entries(way, strike));
             entries.push(at);
-            let is_removal = |it: &&FaultEntry| {
-                let change = &json!(it)["membership"]["do"];
-                ["remove", "replace", "demote"]
-                    .iter()
-                    .any(|it| change == it)
-            };
-            for _ in way.entries.iter().filter(is_removal) {
+            for _ in way.entries.iter().filter(|it| removes_voter(it)) {
                 faults.extend(self.repairs.clone());
             }
-            let Strike::At { step, blow } = strike else {
+            let Strike::At { step, fault } = strike else {
                 continue;
             };
-            faults.extend(
-                (self.can_kill && !blow.restarts())
-                    .then(|| next(json!({"kill": step.part, "for": "50ms"}))),
-            );
-            faults.extend(
-                self.can_transfer
-                    .then(|| next(json!({"membership": {"do": "transfer", "on": step.part}}))),
-            );
+            let victim = || Target::node(&step.part);
+            faults.extend((self.can_kill && !fault.restarts()).then(|| restart(victim())));
+            faults.extend(self.can_transfer.then(|| transfer(Some(victim()))));
         }
-        faults.extend(
-            self.can_kill
-                .then(|| next(json!({"kill": "all", "for": "50ms"}))),
-        );
-        Ok((
-            self.plan(&self.draft(variant, first, acts[0].0), number, faults)?,
-            entries,
-        ))
+        faults.extend(self.can_kill.then(|| restart(Target::All)));
+        let draft = self.draft(variant, first, acts[0].0);
+        Ok((self.probe(&draft, number, faults)??, entries))
     }
 }

@@ -13,8 +13,8 @@ use crate::call_coverage::Cell;
 /// A strike that has not landed in this many runs is given up.
 pub(super) const ATTEMPTS_MAX: u32 = 3;
 
-/// After this many blows of one kind, the next costs twice as much, so that a short hunt has all kinds.
-const BLOWS_PER_DOUBLING: f64 = 16.0;
+/// After this many faults of one kind, the next costs twice as much, so that a short hunt has all kinds.
+const FAULTS_PER_DOUBLING: f64 = 16.0;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Rehearsal {
@@ -43,7 +43,7 @@ pub(super) struct Staging {
     pub(super) obstacle: Option<String>,
     pub(super) rehearsal: Rehearsal,
     pub(super) left: Vec<Pending>,
-    /// For each kind of blow, how many have left that list.
+    /// For each kind of fault, how many have left that list.
     drawn: [u32; 6],
     /// These two are by the kind of strike.
     pub(super) possible: [usize; KINDS.len()],
@@ -140,8 +140,8 @@ impl Staging {
                     }
                     Strike::At { .. } => 2.5 * (1.0 + 2.0 * variant),
                 };
-                let repeated = strike.blow().map_or(0, |it| self.drawn[it as usize]);
-                let of_repetition = 1.0 + f64::from(repeated) / BLOWS_PER_DOUBLING;
+                let repeated = strike.fault().map_or(0, |it| self.drawn[it as usize]);
+                let of_repetition = 1.0 + f64::from(repeated) / FAULTS_PER_DOUBLING;
                 self.weigh(
                     of_cluster * strike.cost() * factor * of_repetition * f64::from(1 + attempts),
                 )
@@ -168,10 +168,7 @@ impl Staging {
             self.name.clone(),
             self.variant.to_string(),
             // Unlike its class, the event tells a usual call from the same one in the middle of an update.
-            strike
-                .step()
-                .map(|it| it.event.to_string())
-                .unwrap_or_default(),
+            strike.step().map(Step::event_key).unwrap_or_default(),
             strike.kind().to_string(),
         ];
         let hasher = BuildHasherDefault::<DefaultHasher>::default();
@@ -190,8 +187,8 @@ impl Staging {
 
     /// Takes one of the strikes that are left.
     pub(super) fn take(&mut self, index: usize) -> Pending {
-        if let Some(blow) = self.left[index].strike.blow() {
-            self.drawn[blow as usize] += 1;
+        if let Some(fault) = self.left[index].strike.fault() {
+            self.drawn[fault as usize] += 1;
         }
         self.left.remove(index)
     }

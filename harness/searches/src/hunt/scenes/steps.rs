@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use ordeal_injector::{Call, Source};
+use ordeal_playbook::{CallEvent, Until};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use crate::timeline::{self, Timeline};
 
@@ -14,7 +14,7 @@ use crate::timeline::{self, Timeline};
 pub(super) struct Step {
     pub(super) part: String,
     /// The value of `after`.
-    pub(super) event: Value,
+    pub(super) event: Until,
     /// The call, and the pattern of its file.
     pub(super) call: Option<(Call, String)>,
     /// True if the nodes do the same without the scene.
@@ -23,6 +23,14 @@ pub(super) struct Step {
     pub(super) position: usize,
     /// The time from the beginning of the steps until this one.
     pub(super) after_ms: u64,
+}
+
+impl Step {
+    /// The event as JSON with sorted keys. Shards divide the strikes by this text, so it must not change.
+    pub(super) fn event_key(&self) -> String {
+        let event = serde_json::to_value(&self.event);
+        event.expect("an event is plain data").to_string()
+    }
 }
 
 type Class<'a> = (String, &'a str);
@@ -70,30 +78,26 @@ impl<'a> Calls<'a> {
     /// The first call of each class. A usual call is also a step where it first follows an unusual one, because there
     /// it stores something else. So is each second sync.
     pub(super) fn steps(&self, part: &str) -> Vec<Step> {
-        let (mut steps, mut anchor) = (Vec::<Step>::new(), None::<Value>);
+        let (mut steps, mut anchor) = (Vec::<Step>::new(), None::<CallEvent>);
         for call in &self.own {
-            let (name, files) = class(call);
-            let (plain, is_usual) = (json!({name: files}), self.usual.contains(&class(call)));
-            let mut second = plain.clone();
-            second["nth"] = 2.into();
-            let counted = [plain.clone()]
-                .into_iter()
-                .chain((call.call == Call::Fsync).then_some(second));
+            let plain = CallEvent::of(call.call, &call.pattern);
+            let is_usual = self.usual.contains(&class(call));
+            let second = (call.call == Call::Fsync).then(|| plain.clone().nth(2));
+            let counted = [plain.clone()].into_iter().chain(second);
             let mut events = counted.map(|event| match anchor.clone().filter(|_| is_usual) {
-                Some(mut first) => {
-                    first["then"] = event;
-                    first
-                }
-                None => event,
+                Some(first) => Until::from(first.then(event)),
+                None => Until::from(event),
             });
             let Some(event) = events.find(|event| steps.iter().all(|it| it.event != *event)) else {
                 continue;
             };
-            anchor = (!is_usual && event == plain).then_some(plain).or(anchor);
+            if !is_usual && event == Until::from(plain.clone()) {
+                anchor = Some(plain);
+            }
             steps.push(Step {
                 part: part.to_owned(),
                 event,
-                call: Some((call.call, files.to_owned())),
+                call: Some((call.call, call.pattern.clone())),
                 is_usual: anchor.is_none(),
                 position: steps.len(),
                 after_ms: (call.time_ns - self.began_ns).unsigned_abs() / 1_000_000,
@@ -105,6 +109,8 @@ impl<'a> Calls<'a> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
 
     #[test]
@@ -132,7 +138,11 @@ mod tests {
             });
         }
         let calls = Calls::of(&timeline, "n1", &(0..2), 2);
-        let events: Value = calls.steps("").into_iter().map(|it| it.event).collect();
+        let events: Value = calls
+            .steps("")
+            .into_iter()
+            .map(|it| json!(it.event))
+            .collect();
         let after_snapshot = |then| json!({"create": "snap", "then": then});
         assert_eq!(
             events,

@@ -1,17 +1,19 @@
-//! What can happen to a scene: a blow to one node at a step, or slowness at all steps.
+//! What can happen to a scene: a fault on one node at a step, or slowness at all steps.
 
 use std::mem::discriminant;
+use std::num::NonZero;
 use std::ops::RangeInclusive;
 
-use ordeal_injector::{Call, Source};
-use ordeal_playbook::{Cast, Cue};
+use ordeal_injector::{Call, DiskError, Source};
+use ordeal_nemesis::{Disk, Fault, Shape, Target};
+use ordeal_playbook::{Cast, Cue, FaultEntry, When};
+use ordeal_yaml::units::Span;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use super::steps::Step;
 use crate::call_coverage::{Cell, Harm};
 
-/// The names of the blows in their order, and then those of the other strikes.
+/// The names of the faults in their order, and then those of the other strikes.
 pub(in super::super) const KINDS: [&str; 8] = [
     "kill",
     "power cut",
@@ -29,9 +31,12 @@ const PATIENCE_MS: u64 = 3000;
 /// How long slowness outlasts the last step of the rehearsal, and the limits of its time.
 const SLOW_MS: (u64, RangeInclusive<u64>) = (1500, 2500..=8000);
 
+/// How long a node stays down after a crash.
+pub(super) const DOWN: Span = Span::millis(50);
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Blow {
+pub(super) enum StepFault {
     Kill,
     PowerCut,
     /// The step takes a second, while all else goes on.
@@ -46,25 +51,21 @@ pub(super) enum Blow {
 pub(super) enum Strike {
     At {
         step: Step,
-        blow: Blow,
+        #[serde(rename = "blow")]
+        fault: StepFault,
     },
     /// All disks and links are slow, which widens the races between any two steps.
-    Slow {
-        lasts_ms: u64,
-    },
+    Slow { lasts_ms: u64 },
     /// The disk of one part is very slow, so the others get ahead of each of its steps.
-    Behind {
-        part: String,
-        lasts_ms: u64,
-    },
+    Behind { part: String, lasts_ms: u64 },
 }
 
 impl Strike {
     pub(super) fn at_each(steps: &[Step]) -> impl Iterator<Item = Strike> {
         steps.iter().flat_map(|step| {
-            Blow::ALL.map(|blow| Strike::At {
+            StepFault::ALL.map(|fault| Strike::At {
                 step: step.clone(),
-                blow,
+                fault,
             })
         })
     }
@@ -80,9 +81,9 @@ impl Strike {
         [Strike::Slow { lasts_ms }, behind]
     }
 
-    pub(super) fn blow(&self) -> Option<Blow> {
+    pub(super) fn fault(&self) -> Option<StepFault> {
         match self {
-            Strike::At { blow, .. } => Some(*blow),
+            Strike::At { fault, .. } => Some(*fault),
             Strike::Slow { .. } | Strike::Behind { .. } => None,
         }
     }
@@ -90,9 +91,9 @@ impl Strike {
     /// Its index in [`KINDS`].
     pub(super) fn kind(&self) -> usize {
         match self {
-            Strike::At { blow, .. } => *blow as usize,
-            Strike::Slow { .. } => Blow::ALL.len(),
-            Strike::Behind { .. } => Blow::ALL.len() + 1,
+            Strike::At { fault, .. } => *fault as usize,
+            Strike::Slow { .. } => StepFault::ALL.len(),
+            Strike::Behind { .. } => StepFault::ALL.len() + 1,
         }
     }
 
@@ -105,9 +106,9 @@ impl Strike {
 
     pub(super) fn cell(&self) -> Option<Cell> {
         let (call, files) = self.step()?.call.as_ref()?;
-        let harm = match self.blow()? {
-            Blow::Kill | Blow::PowerCut => Harm::Crash,
-            Blow::Error => Harm::Error,
+        let harm = match self.fault()? {
+            StepFault::Kill | StepFault::PowerCut => Harm::Crash,
+            StepFault::Error => Harm::Error,
             _ => return None,
         };
         Some(Cell {
@@ -120,7 +121,7 @@ impl Strike {
     pub(super) fn is_same(&self, other: &Strike) -> bool {
         match (self, other) {
             (Strike::At { step: one, .. }, Strike::At { step, .. }) => {
-                (self.blow(), &one.part, &one.event) == (other.blow(), &step.part, &step.event)
+                (self.fault(), &one.part, &one.event) == (other.fault(), &step.part, &step.event)
             }
             _ => discriminant(self) == discriminant(other),
         }
@@ -128,18 +129,26 @@ impl Strike {
 
     /// Strikes with a lower cost come first. A crash at a sync or a rename leaves an update half done.
     pub(super) fn cost(&self) -> f64 {
-        let (step, blow) = match self {
-            Strike::At { step, blow } => (step, blow),
+        let (step, fault) = match self {
+            Strike::At { step, fault } => (step, fault),
             Strike::Slow { .. } => return 0.6,
             Strike::Behind { .. } => return 0.9,
         };
-        let of_blow = [1.0, 1.3, 1.3, 1.6, 3.0, 3.0][*blow as usize];
+        let of_fault = match fault {
+            // Crashes leave work half done, and delays reorder it.
+            StepFault::Kill => 1.0,
+            StepFault::PowerCut | StepFault::Delay => 1.3,
+            // A daemon may exit after an error, which shows no more than a kill.
+            StepFault::Error => 1.6,
+            // The daemon can finish the step.
+            StepFault::Stop | StepFault::LostLink => 3.0,
+        };
         let of_call = match step.call {
             Some((Call::Fsync | Call::Rename, _)) => 1.0,
             Some(_) => 1.5,
             None => 2.0,
         };
-        of_blow
+        of_fault
             * of_call
             * if step.is_usual { 1.5 } else { 1.0 }
             * (1.0 + step.position as f64 / 30.0)
@@ -147,68 +156,80 @@ impl Strike {
 }
 
 /// The entries that make all nodes slow.
-pub(super) fn slowness(cue: Cue, lasts_ms: u64, nodes: u64) -> [Value; 2] {
+pub(super) fn slowness(cue: Cue, lasts_ms: u64, nodes: usize) -> [FaultEntry; 2] {
     // `all` would leave out a node that the scene has stopped.
-    let all = &Cast::PARTS[..if nodes > 1 { 3 } else { 1 }];
-    let lasts = format!("{lasts_ms}ms");
-    [
-        json!({"disk": {"on": all, "stall-fsync": "150ms"}, "from": cue, "for": lasts}),
-        json!({"delay": {"on": all, "by": "40ms"}, "from": cue, "for": lasts}),
-    ]
+    let parts = &Cast::PARTS[..if nodes > 1 { 3 } else { 1 }];
+    let all = Target::Names(parts.iter().map(ToString::to_string).collect());
+    let faults = [
+        Fault::stall_fsync(all.clone(), Span::millis(150)),
+        Fault::delay(all, Span::millis(40)),
+    ];
+    faults.map(|it| FaultEntry::new(it, When::cued(cue).lasting(Span::millis(lasts_ms))))
 }
 
 /// The entry that makes one part fall behind.
-pub(super) fn lag(cue: Cue, lasts_ms: u64, part: &str) -> Value {
-    json!({"disk": {"on": part, "stall-fsync": "700ms"}, "from": cue, "for": format!("{lasts_ms}ms")})
+pub(super) fn lag(cue: Cue, lasts_ms: u64, part: &str) -> FaultEntry {
+    let stall = Fault::stall_fsync(Target::node(part), Span::millis(700));
+    FaultEntry::new(stall, When::cued(cue).lasting(Span::millis(lasts_ms)))
 }
 
-impl Blow {
-    const ALL: [Blow; 6] = [
-        Blow::Kill,
-        Blow::PowerCut,
-        Blow::Delay,
-        Blow::Error,
-        Blow::Stop,
-        Blow::LostLink,
+impl StepFault {
+    const ALL: [StepFault; 6] = [
+        StepFault::Kill,
+        StepFault::PowerCut,
+        StepFault::Delay,
+        StepFault::Error,
+        StepFault::Stop,
+        StepFault::LostLink,
     ];
 
     pub(super) fn restarts(self) -> bool {
-        matches!(self, Blow::Kill | Blow::PowerCut | Blow::Stop)
+        matches!(
+            self,
+            StepFault::Kill | StepFault::PowerCut | StepFault::Stop
+        )
     }
 
     /// Its entry for a playbook. None if it does not apply to the step.
-    pub(super) fn entry(self, step: &Step, cue: Cue) -> Option<Value> {
-        let Step {
-            part,
-            event,
-            call,
-            after_ms,
-            ..
-        } = step;
-        let mut entry = match (self, call) {
-            (Blow::Kill, _) => json!({"kill": "there", "for": "50ms"}),
-            (Blow::Stop, _) => json!({"stop": "there", "for": "50ms"}),
-            (Blow::PowerCut, _) => json!({"power-cut": {"on": "there"}, "for": "50ms"}),
-            (Blow::LostLink, _) => json!({"partition": "there", "for": "1500ms"}),
-            (Blow::Delay, Some((Call::Fsync, files))) => {
-                json!({"disk": {"on": "there", "stall-fsync": "1s", "files": files}, "for": "1s"})
-            }
-            (Blow::Delay, Some((Call::Write, files))) => {
-                json!({"disk": {"on": "there", "slow": "1s", "files": files}, "for": "1s"})
-            }
-            (Blow::Delay, None) => json!({"message": {"do": "hold", "from": "there"}, "for": "1s"}),
-            (Blow::Error, Some((call, files))) => {
-                let error = if matches!(call, Call::Write | Call::Create) {
-                    "enospc"
-                } else {
-                    "eio"
-                };
-                json!({"disk": {"on": "there", "fail": call, "error": error, "nth": 1, "files": files}, "for": "500ms"})
-            }
-            (Blow::Delay | Blow::Error, _) => return None,
+    pub(super) fn entry(self, step: &Step, cue: Cue) -> Option<FaultEntry> {
+        let second = Span::seconds(1);
+        let mut disk = Disk {
+            on: Target::There,
+            files: step.call.as_ref().map(|(_, files)| files.clone()),
+            ..Disk::default()
         };
-        (entry["from"], entry["after"], entry["watch"]) = (json!(cue), event.clone(), json!(part));
-        entry["within"] = format!("{}s", (2 * after_ms + PATIENCE_MS).div_ceil(1000)).into();
-        Some(entry)
+        let (fault, lasts) = match (self, step.call.as_ref().map(|it| it.0)) {
+            (StepFault::Kill, _) => (Fault::kill(Target::There), DOWN),
+            (StepFault::Stop, _) => (Fault::stop(Target::There), DOWN),
+            (StepFault::PowerCut, _) => (Fault::power_cut(Target::There), DOWN),
+            (StepFault::LostLink, _) => (Fault::partition(Shape::There), Span::millis(1500)),
+            (StepFault::Delay, Some(Call::Fsync)) => {
+                disk.stall_fsync = Some(second);
+                (Fault::Disk(disk), second)
+            }
+            (StepFault::Delay, Some(Call::Write)) => {
+                disk.slow = Some(second);
+                (Fault::Disk(disk), second)
+            }
+            (StepFault::Delay, None) => (Fault::hold_messages(Target::There), second),
+            (StepFault::Error, Some(call)) => {
+                disk.fail = Some(call);
+                disk.nth = NonZero::new(1);
+                disk.error = Some(match call {
+                    Call::Write | Call::Create => DiskError::Enospc,
+                    _ => DiskError::Eio,
+                });
+                (Fault::Disk(disk), Span::millis(500))
+            }
+            (StepFault::Delay | StepFault::Error, _) => return None,
+        };
+        let patience = (2 * step.after_ms + PATIENCE_MS).div_ceil(1000);
+        let when = When {
+            after: Some(step.event.clone()),
+            watch: Some(Target::node(&step.part)),
+            within: Some(Span::seconds(patience)),
+            ..When::cued(cue).lasting(lasts)
+        };
+        Some(FaultEntry::new(fault, when))
     }
 }

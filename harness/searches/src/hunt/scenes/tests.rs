@@ -1,4 +1,6 @@
 use ordeal_injector::Call;
+use ordeal_playbook::CallEvent;
+use serde_json::json;
 
 use super::*;
 use crate::reference;
@@ -21,7 +23,7 @@ fn exhaust(scenes: &mut Scenes, has_landed: bool) -> (Vec<Plan>, Vec<String>) {
             Task::Rehearsal(at) => {
                 let step = Step {
                     part: scenes.all[at].scene.parts[0].clone(),
-                    event: json!({"fsync": "log"}),
+                    event: CallEvent::of(Call::Fsync, "log").into(),
                     call: Some((Call::Fsync, "log".into())),
                     is_usual: false,
                     position: 0,
@@ -68,7 +70,7 @@ fn totals(scenes: &Scenes) -> [usize; 3] {
     })
 }
 
-/// For three scenes and four variants of the settings: six blows, and two kinds of slowness.
+/// For three scenes and four variants of the settings: six faults, and two kinds of slowness.
 const POSSIBLE: usize = 3 * 4 * 8;
 
 #[test]

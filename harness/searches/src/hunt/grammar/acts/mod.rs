@@ -9,13 +9,17 @@ mod overlapping;
 
 use std::time::Duration;
 
+use anyhow::Result;
+use ordeal_nemesis::Target;
+use ordeal_playbook::{FaultEntry, When};
+use ordeal_yaml::units::Span;
 use rand::seq::IndexedRandom;
 use rand::{Rng, RngExt};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::moments::Calls;
 use super::shape::magnitude;
-use super::words::{Role, Situation, Word};
+use super::templates::{Role, Situation, Template};
 use super::{Aim, Guide, MEMBERS};
 
 /// The time for the acts of an episode, or this number of recoveries if that is longer.
@@ -32,18 +36,20 @@ const DOWN: [Role; 2] = [Role::Crash, Role::Absence];
 
 pub(super) struct Acts<'a, R> {
     /// The few that this episode uses.
-    pub(super) words: Vec<&'a Word>,
-    pub(super) weather: Option<&'a Word>,
+    pub(super) templates: Vec<&'a Template>,
+    pub(super) background: Option<&'a Template>,
     pub(super) situations: &'a [Situation],
     pub(super) calls: &'a Calls,
     pub(super) nodes: usize,
+    pub(super) names: &'a [String],
     pub(super) has_leader: bool,
     pub(super) guide: &'a dyn Guide,
     pub(super) random: &'a mut R,
     /// The seconds of which the times of the current act are multiples.
     pub(super) unit: f64,
-    pub(super) entries: Vec<Value>,
-    /// The faults of the words that have an entry in this episode.
+    /// An error is a mistake in a template, and fails the whole draw.
+    pub(super) entries: Vec<Result<FaultEntry>>,
+    /// The faults of the templates that have an entry in this episode.
     pub(super) used: Vec<Value>,
     pub(super) aims: Vec<Aim>,
 }
@@ -53,8 +59,8 @@ fn length(guide: &dyn Guide, nodes: usize) -> Duration {
     LENGTH.0.max(LENGTH.1 * guide.recovery(nodes))
 }
 
-fn millis(seconds: f64) -> Value {
-    format!("{}ms", (seconds * 1000.0).round().max(1.0)).into()
+fn millis(seconds: f64) -> Span {
+    Span::millis((seconds * 1000.0).round().max(1.0) as u64)
 }
 
 impl<'a, R: Rng> Acts<'a, R> {
@@ -67,7 +73,7 @@ impl<'a, R: Rng> Acts<'a, R> {
             self.unit = magnitude(shortest, recovery, self.random);
             let seconds = match self.random.random_range(0..16) {
                 0..5 => self.aimed(),
-                6 if self.weather.is_some() => self.repeated(),
+                6 if self.background.is_some() => self.repeated(),
                 7 | 8 if self.nodes > 1 => self.lagging(false).map(|it| it.1),
                 9..12 if self.nodes > 2 => self.storm(),
                 12 if self.nodes > 2 => self.staggered(),
@@ -79,25 +85,27 @@ impl<'a, R: Rng> Acts<'a, R> {
             left -= recovery + seconds.unwrap_or_else(|| self.single());
         }
         // The acts above mostly use crashes and absences.
-        for word in self.words.clone() {
-            if ![Role::Crash, Role::Own].contains(&word.role) && !self.used.contains(&word.fault) {
-                self.alone(word);
+        for template in self.templates.clone() {
+            if ![Role::Crash, Role::Own].contains(&template.role)
+                && !self.used.contains(&template.fault)
+            {
+                self.alone(template);
             }
         }
     }
 
     /// Restarts the nodes, which brings hidden damage to light.
-    pub(super) fn end(&mut self, crash: Option<&Word>) {
-        if let Some(word) = crash {
-            self.add(word, &json!("all"), LASTS.0, json!({"from": "recovery"}));
+    pub(super) fn end(&mut self, crash: Option<&Template>) {
+        if let Some(template) = crash {
+            self.add(template, &Target::All, LASTS.0, When::after_recovery());
         }
     }
 
     /// The system's own faults may destroy data, so they come when there is most of it. The last one is repeated.
-    pub(super) fn end_with_own(&mut self, own: &[&Word]) {
+    pub(super) fn end_with_own(&mut self, own: &[&Template]) {
         let again = std::iter::repeat_n(own.last(), self.random.random_range(0..3));
-        for word in own.iter().chain(again.flatten()) {
-            self.alone(word);
+        for template in own.iter().chain(again.flatten()) {
+            self.alone(template);
         }
     }
 
@@ -110,64 +118,62 @@ impl<'a, R: Rng> Acts<'a, R> {
         (self.unit * magnitude(from, to, self.random)).clamp(LASTS.0, LASTS.1)
     }
 
-    fn word(&mut self, roles: &[Role]) -> Option<&'a Word> {
-        let words = self.words.iter().filter(|it| roles.contains(&it.role));
-        words.collect::<Vec<_>>().choose(self.random).map(|it| **it)
+    fn template(&mut self, roles: &[Role]) -> Option<&'a Template> {
+        let fitting = self.templates.iter().filter(|it| roles.contains(&it.role));
+        let fitting: Vec<_> = fitting.collect();
+        fitting.choose(self.random).map(|it| **it)
     }
 
     /// A node that is only cut off keeps its clients and its memory, which gives it more ways to go wrong.
-    fn absence(&mut self) -> Option<&'a Word> {
+    fn absence(&mut self) -> Option<&'a Template> {
         let alive = self
-            .word(&[Role::Absence])
+            .template(&[Role::Absence])
             .filter(|_| self.random.random_bool(0.5));
-        alive.or_else(|| self.word(&DOWN))
+        alive.or_else(|| self.template(&DOWN))
     }
 
-    fn node(&mut self) -> Value {
-        json!([format!("n{}", self.random.random_range(1..=self.nodes))])
+    fn node(&mut self) -> Target {
+        Target::node(&self.names[self.random.random_range(1..=self.nodes) - 1])
     }
 
-    fn leader(&mut self) -> Value {
+    fn leader(&mut self) -> Target {
         if self.has_leader && self.nodes > 1 {
-            json!("leader")
+            Target::Leader
         } else {
             self.node()
         }
     }
 
-    fn all_but(&self, node: &Value) -> Value {
-        let names = (1..=self.nodes).map(|it| format!("n{it}"));
-        names.filter(|it| node[0] != **it).collect()
+    fn all_but(&self, node: &Target) -> Target {
+        let excluded = node.names();
+        let others = self.names.iter().filter(|it| !excluded.contains(it));
+        Target::Names(others.cloned().collect())
     }
 
-    fn target(&mut self, word: &Word) -> Value {
-        let is_single = !word.undo.is_empty() || word.kind() == "message";
+    fn target(&mut self, template: &Template) -> Target {
+        let is_single = !template.undo.is_empty() || template.kind() == "message";
         match self.random.random_range(0..if is_single { 6 } else { 10 }) {
             // `all` would leave out a node that is paused.
             _ if self.nodes == 1 => self.node(),
             0..4 => self.leader(),
             4..6 => self.node(),
-            6 => json!("majority"),
-            7 if self.has_leader => json!("followers"),
-            _ if word.role == Role::Absence => self.leader(),
-            _ => json!("all"),
+            6 => Target::Majority,
+            7 if self.has_leader => Target::Followers,
+            _ if template.role == Role::Absence => self.leader(),
+            _ => Target::All,
         }
     }
 
-    fn add(&mut self, word: &Word, target: &Value, seconds: f64, mut entry: Value) {
-        let fault = word.on(target, self.nodes, self.random);
-        for (key, options) in fault.as_object().into_iter().flatten() {
-            entry[key] = options.clone();
-        }
-        if word.role != Role::Step {
-            entry["for"] = millis(seconds);
+    fn add(&mut self, template: &Template, target: &Target, seconds: f64, mut when: When) {
+        if template.role != Role::Step {
+            when = when.lasting(millis(seconds));
         }
         // No client could work meanwhile.
-        if word.role == Role::Crash && (target == "all" || self.nodes == 1) {
-            entry["read_back"] = true.into();
-        }
-        self.entries.push(entry);
-        self.used.push(word.fault.clone());
+        when.read_back =
+            template.role == Role::Crash && (*target == Target::All || self.nodes == 1);
+        let fault = template.on(target, self.names, self.random);
+        self.entries.push(fault.map(|it| FaultEntry::new(it, when)));
+        self.used.push(template.fault.clone());
     }
 
     fn aim(&mut self, situation: &str, has_prelude: bool) {
@@ -178,10 +184,10 @@ impl<'a, R: Rng> Acts<'a, R> {
         });
     }
 
-    fn length(&mut self, word: &Word, target: &Value) -> f64 {
-        match word.role {
+    fn length(&mut self, template: &Template, target: &Target) -> f64 {
+        match template.role {
             Role::Step => 0.0,
-            Role::Crash if target == "all" || self.nodes == 1 => self.time(0.05, 0.3),
+            Role::Crash if *target == Target::All || self.nodes == 1 => self.time(0.05, 0.3),
             Role::Crash | Role::Own => self.time(0.05, 3.0),
             _ if self.nodes == 1 => self.time(0.3, 2.0),
             // Sessions and leases outlast several elections.
@@ -193,59 +199,59 @@ impl<'a, R: Rng> Acts<'a, R> {
     /// Each kind of act returns how long it takes.
     fn single(&mut self) -> f64 {
         // The other acts mostly use crashes.
-        let weight = |it: &&Word| if it.role == Role::Crash { 1 } else { 4 };
-        let word = *self
-            .words
+        let weight = |it: &&Template| if it.role == Role::Crash { 1 } else { 4 };
+        let template = *self
+            .templates
             .choose_weighted(self.random, weight)
             .expect("an episode has a fault");
-        self.alone(word)
+        self.alone(template)
     }
 
-    fn alone(&mut self, word: &Word) -> f64 {
-        if !word.undo.is_empty() {
-            return self.changed(word);
-        } else if word.role == Role::Fatal {
-            return self.restarted(word).unwrap_or_default();
+    fn alone(&mut self, template: &Template) -> f64 {
+        if !template.undo.is_empty() {
+            return self.changed(template);
+        } else if template.role == Role::Fatal {
+            return self.restarted(template).unwrap_or_default();
         }
-        let target = self.target(word);
-        let seconds = self.length(word, &target);
-        self.add(word, &target, seconds, json!({"from": "recovery"}));
+        let target = self.target(template);
+        let seconds = self.length(template, &target);
+        self.add(template, &target, seconds, When::after_recovery());
         seconds
     }
 
     /// An error, and then the restart without which the system would not recover.
-    fn restarted(&mut self, error: &Word) -> Option<f64> {
-        let (crash, target) = (self.word(&[Role::Crash])?, self.target(error));
+    fn restarted(&mut self, error: &Template) -> Option<f64> {
+        let (crash, target) = (self.template(&[Role::Crash])?, self.target(error));
         let seconds = self.length(error, &target);
-        self.add(error, &target, seconds, json!({"from": "recovery"}));
+        self.add(error, &target, seconds, When::after_recovery());
         let delay = seconds + self.time(1.0, 3.0);
-        let when = json!({"from": "previous", "at": millis(delay)});
-        self.add(crash, &json!("all"), LASTS.0, when);
+        let when = When::after_previous(millis(delay));
+        self.add(crash, &Target::All, LASTS.0, when);
         Some(delay)
     }
 
     /// The members change, and change back. Often a node is absent from before a step, or is struck during it.
     /// Each configuration on the way must survive a fault too.
-    fn changed(&mut self, word: &Word) -> f64 {
-        let (target, mut seconds) = (self.target(word), 0.0);
-        for (number, step) in word.steps().enumerate() {
-            if let Some(fault) = self.word(&DOWN).filter(|_| number > 0) {
+    fn changed(&mut self, template: &Template) -> f64 {
+        let (target, mut seconds) = (self.target(template), 0.0);
+        for (number, step) in template.steps().enumerate() {
+            if let Some(fault) = self.template(&DOWN).filter(|_| number > 0) {
                 seconds += self.recovery() + self.alone(fault);
             }
-            let strike = self.word(&DOWN).map(|it| (it, self.target(it)));
-            let mut when = json!({"from": "recovery"});
+            let strike = self.template(&DOWN).map(|it| (it, self.target(it)));
+            let mut when = When::after_recovery();
             let order = self.random.random_range(0..4);
             // Without a majority, nothing can change.
             if let Some(absence) = self.absence().filter(|_| order == 0 && self.nodes > 3) {
                 let (node, lasts) = (self.node(), self.time(3.0, 8.0));
                 self.add(absence, &node, lasts, when);
-                when = json!({"from": "previous", "at": millis(lasts / 3.0)});
+                when = When::after_previous(millis(lasts / 3.0));
                 seconds += lasts;
             }
             self.add(&step, &target, 0.0, when);
             if let Some((strike, on)) = strike.filter(|_| order > 0) {
                 let (delay, lasts) = (self.time(0.02, 1.5), self.length(strike, &on));
-                let when = json!({"from": "previous", "at": millis(delay)});
+                let when = When::after_previous(millis(delay));
                 self.add(strike, &on, lasts, when);
                 self.aim(MEMBERS, true);
                 seconds += delay + lasts;
@@ -256,13 +262,13 @@ impl<'a, R: Rng> Acts<'a, R> {
     }
 
     /// A fault that can strike while another lasts.
-    fn inner(&mut self, outer: &Word) -> Option<&'a Word> {
-        let fits = |it: &&&Word| {
+    fn inner(&mut self, outer: &Template) -> Option<&'a Template> {
+        let fits = |it: &&&Template| {
             ![Role::Own, Role::Fatal].contains(&it.role)
                 && it.undo.is_empty()
                 && (it.role == Role::Crash || it.kind() != outer.kind())
         };
-        let words: Vec<_> = self.words.iter().filter(fits).collect();
-        words.choose(self.random).map(|it| **it)
+        let templates: Vec<_> = self.templates.iter().filter(fits).collect();
+        templates.choose(self.random).map(|it| **it)
     }
 }

@@ -2,13 +2,14 @@
 
 use std::ops::RangeInclusive;
 
+use ordeal_nemesis::Target;
+use ordeal_playbook::When;
 use rand::seq::{IndexedRandom, index};
 use rand::{Rng, RngExt};
-use serde_json::{Value, json};
 
 use super::super::OVERLAP;
 use super::super::shape::magnitude;
-use super::super::words::Role;
+use super::super::templates::Role;
 use super::{Acts, DOWN, LASTS, millis};
 
 /// The most turns of a fault that is repeated.
@@ -21,7 +22,7 @@ const LASTING: [Role; 4] = [Role::Crash, Role::Absence, Role::Strain, Role::Erro
 
 impl<R: Rng> Acts<'_, R> {
     pub(super) fn nested(&mut self) -> Option<f64> {
-        let outer = self.word(if self.nodes == 1 {
+        let outer = self.template(if self.nodes == 1 {
             &LASTING[1..]
         } else {
             &LASTING
@@ -31,27 +32,20 @@ impl<R: Rng> Acts<'_, R> {
             Role::Crash => self.node(),
             _ => self.target(outer),
         };
-        self.add(outer, &target, seconds, json!({"from": "recovery"}));
+        self.add(outer, &target, seconds, When::after_recovery());
+        let is_named = matches!(target, Target::Names(_));
         let (mut now, mut end) = (0.0, seconds);
         for _ in 0..self.random.random_range(1..=2) {
             let delay = (seconds - now) * magnitude(0.02, 0.9, self.random);
             let on = match self.random.random_range(0..4) {
-                0 | 1
-                    if outer.role != Role::Crash
-                        && !(DOWN.contains(&outer.role) && target.is_array()) =>
-                {
+                0 | 1 if outer.role != Role::Crash && !(DOWN.contains(&outer.role) && is_named) => {
                     target.clone()
                 }
-                0..3 if target.is_array() && self.nodes > 1 => self.all_but(&target),
+                0..3 if is_named && self.nodes > 1 => self.all_but(&target),
                 _ => self.target(inner),
             };
             let lasts = self.length(inner, &on);
-            self.add(
-                inner,
-                &on,
-                lasts,
-                json!({"from": "previous", "at": millis(delay)}),
-            );
+            self.add(inner, &on, lasts, When::after_previous(millis(delay)));
             self.aim(OVERLAP, true);
             now += delay;
             end = end.max(now + lasts);
@@ -60,21 +54,21 @@ impl<R: Rng> Acts<'_, R> {
         Some(end)
     }
 
-    /// A race is won only now and then, and some damage needs several leaders in a row. The episode's weather
+    /// A race is won only now and then, and some damage needs several leaders in a row. The episode's background fault
     /// lasts throughout, and widens the races.
     pub(super) fn repeated(&mut self) -> Option<f64> {
-        let word = self.word(&DOWN)?;
-        let target = self.target(word);
+        let template = self.template(&DOWN)?;
+        let target = self.target(template);
         let (mut turns, mut seconds) = (Vec::new(), 0.0);
         while turns.len() < 2 || (turns.len() < TURNS_MAX && seconds < LASTS.1) {
-            let lasts = self.length(word, &target).min(2.0 * self.unit);
+            let lasts = self.length(template, &target).min(2.0 * self.unit);
             let calm = self.time(1.2, 2.5);
             turns.push((calm, lasts));
             seconds += calm + lasts;
         }
-        let (mut is_first, mut busy) = (!self.add_weather(seconds), 0.0);
+        let (mut is_first, mut busy) = (!self.add_background(seconds), 0.0);
         for (calm, lasts) in turns {
-            self.add(word, &target, lasts, cue(&mut is_first, busy + calm));
+            self.add(template, &target, lasts, cue(&mut is_first, busy + calm));
             busy = lasts;
         }
         Some(seconds)
@@ -83,29 +77,24 @@ impl<R: Rng> Acts<'_, R> {
     /// Two nodes miss different stretches, and the leader goes before both are back. So a node that has only just
     /// caught up may lead, and have to serve the other one.
     pub(super) fn staggered(&mut self) -> Option<f64> {
-        let (absence, crash) = (self.absence()?, self.word(&DOWN)?);
+        let (absence, crash) = (self.absence()?, self.template(&DOWN)?);
         let pair = index::sample(self.random, self.nodes, 2);
-        let [first, mut second] = [0, 1].map(|at| json!([format!("n{}", pair.index(at) + 1)]));
+        let [first, mut second] = [0, 1].map(|at| Target::node(&self.names[pair.index(at)]));
         if self.random.random_bool(0.5) {
             second = self.leader();
         }
         let [ahead, away, back, rest] =
             [(0.2, 2.0), (1.0, 4.0), (1.0, 3.0), (0.5, 3.0)].map(|(from, to)| self.time(from, to));
         let seconds = ahead + away + back + rest;
-        self.add(absence, &first, seconds, json!({"from": "recovery"}));
-        self.add(
-            absence,
-            &second,
-            away,
-            json!({"from": "previous", "at": millis(ahead)}),
-        );
+        self.add(absence, &first, seconds, When::after_recovery());
+        self.add(absence, &second, away, When::after_previous(millis(ahead)));
         self.aim(OVERLAP, true);
         let (leader, lasts) = (self.leader(), rest + self.time(0.5, 2.0));
         self.add(
             crash,
             &leader,
             lasts,
-            json!({"from": "previous", "at": millis(away + back)}),
+            When::after_previous(millis(away + back)),
         );
         self.aim(OVERLAP, true);
         Some(seconds)
@@ -116,7 +105,7 @@ impl<R: Rng> Acts<'_, R> {
         // When each node is back.
         let (mut back, mut turns, mut now) = (vec![0.0; self.nodes], Vec::new(), 0.0);
         for _ in 0..self.random.random_range(STORM) {
-            let (word, mut delay) = (self.absence()?, self.time(0.2, 1.5));
+            let (template, mut delay) = (self.absence()?, self.time(0.2, 1.5));
             let up = |time: f64| {
                 (0..back.len())
                     .filter(|at| back[*at] <= time)
@@ -132,14 +121,14 @@ impl<R: Rng> Acts<'_, R> {
             let target = if turns.is_empty() {
                 self.leader()
             } else {
-                json!([format!("n{}", victim + 1)])
+                Target::node(&self.names[victim])
             };
-            turns.push((word, target, delay, lasts, overlaps));
+            turns.push((template, target, delay, lasts, overlaps));
         }
         let seconds = back.into_iter().fold(now, f64::max);
-        let mut is_first = !self.add_weather(seconds);
-        for (word, target, delay, lasts, overlaps) in turns {
-            self.add(word, &target, lasts, cue(&mut is_first, delay));
+        let mut is_first = !self.add_background(seconds);
+        for (template, target, delay, lasts, overlaps) in turns {
+            self.add(template, &target, lasts, cue(&mut is_first, delay));
             if overlaps {
                 self.aim(OVERLAP, true);
             }
@@ -147,20 +136,20 @@ impl<R: Rng> Acts<'_, R> {
         Some(seconds)
     }
 
-    /// Begins an act with the episode's weather. Returns false if there is none.
-    fn add_weather(&mut self, seconds: f64) -> bool {
-        if let Some(weather) = self.weather {
-            self.add(weather, &json!("all"), seconds, json!({"from": "recovery"}));
+    /// Begins an act with the episode's background fault. Returns false if there is none.
+    fn add_background(&mut self, seconds: f64) -> bool {
+        if let Some(background) = self.background {
+            self.add(background, &Target::All, seconds, When::after_recovery());
         }
-        self.weather.is_some()
+        self.background.is_some()
     }
 }
 
 /// The moment of the next entry of an act.
-fn cue(is_first: &mut bool, delay: f64) -> Value {
+fn cue(is_first: &mut bool, delay: f64) -> When {
     if std::mem::take(is_first) {
-        json!({"from": "recovery"})
+        When::after_recovery()
     } else {
-        json!({"from": "previous", "at": millis(delay)})
+        When::after_previous(millis(delay))
     }
 }

@@ -2,39 +2,42 @@
 
 use std::collections::BTreeMap;
 
+use anyhow::Result;
+use ordeal_nemesis::{Fault, Shape, Target};
 use ordeal_playbook::scenes;
 use ordeal_yaml::source::Source;
 use rand::Rng;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::moments::{Calls, Signs};
 use super::shape;
 
 #[derive(Deserialize)]
-pub(super) struct Words {
-    pub(super) faults: Vec<Word>,
+pub(super) struct Templates {
+    pub(super) faults: Vec<Template>,
+    pub(super) chore: Template,
     pub(super) situations: Vec<Situation>,
     pub(super) calls: Calls,
     pub(super) rate: Value,
     pub(super) workloads: BTreeMap<String, Value>,
 }
 
-impl Words {
-    pub(super) fn standard() -> Words {
+impl Templates {
+    pub(super) fn standard() -> Templates {
         let (file, text) = ("grammar.yml".into(), include_str!("grammar.yml").into());
-        let mut words: Words = Source { file, text }.parse().expect("a valid grammar");
+        let mut templates: Templates = Source { file, text }.parse().expect("a valid grammar");
         let mut signs = scenes::standard_signs();
-        for situation in &mut words.situations {
+        for situation in &mut templates.situations {
             situation.log = signs.remove(&situation.name);
         }
-        words
+        templates
     }
 }
 
 /// A fault with random options.
 #[derive(Debug, Clone, Deserialize)]
-pub(super) struct Word {
+pub(super) struct Template {
     pub(super) role: Role,
     pub(super) weight: f64,
     pub(super) fault: Value,
@@ -49,7 +52,7 @@ pub(super) enum Role {
     Crash,
     Absence,
     Strain,
-    Weather,
+    Background,
     Error,
     /// An error after which the system needs a restart. Nothing overlaps with it.
     Fatal,
@@ -61,7 +64,7 @@ pub(super) enum Role {
 #[derive(Debug, Clone, Deserialize)]
 pub(crate) struct Situation {
     pub name: String,
-    pub(super) after: Prelude,
+    pub(super) after: Cause,
     /// A regular expression for the lines that show it.
     pub log: Option<String>,
     /// The shape of a pattern for the files that are written in it.
@@ -79,9 +82,10 @@ impl Situation {
     }
 }
 
+/// What brings a situation about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Prelude {
+pub(super) enum Cause {
     Nothing,
     Start,
     Crash,
@@ -90,9 +94,9 @@ pub(super) enum Prelude {
     AbsentLeader,
 }
 
-impl Word {
-    pub(super) fn new(role: Role, fault: Value) -> Word {
-        Word {
+impl Template {
+    pub(super) fn new(role: Role, fault: Value) -> Template {
+        Template {
             role,
             weight: 3.0,
             fault,
@@ -106,27 +110,37 @@ impl Word {
     }
 
     /// The fault itself, and then the steps of `undo`.
-    pub(super) fn steps(&self) -> impl Iterator<Item = Word> {
+    pub(super) fn steps(&self) -> impl Iterator<Item = Template> {
         let undo = self.undo.iter().cloned();
-        std::iter::once(self.clone()).chain(undo.map(|fault| Word::new(Role::Step, fault)))
+        std::iter::once(self.clone()).chain(undo.map(|fault| Template::new(Role::Step, fault)))
     }
 
-    /// The fault on some nodes of a cluster.
-    pub(super) fn on(&self, target: &Value, nodes: usize, random: &mut impl Rng) -> Value {
-        if self.kind() != "partition" || self.role != Role::Absence {
-            return shape::with(&shape::draw(&self.fault, random), "NODES", target);
-        }
+    /// Draws the fault on some of a cluster's `nodes`. In the template, `n1`, `n2`, … stand for these.
+    pub(super) fn on(
+        &self,
+        target: &Target,
+        nodes: &[String],
+        random: &mut impl Rng,
+    ) -> Result<Fault> {
+        let mut on = serde_json::to_value(target)?;
         // A partition has shapes in place of targets.
-        let named = target.as_array().cloned().unwrap_or_default();
-        let others = (1..=nodes).map(|it| json!(format!("n{it}")));
-        let others: Vec<Value> = others.filter(|it| !named.contains(it)).collect();
-        match target.as_str() {
-            Some("leader" | "there" | "one") => json!({"partition": target}),
-            Some("majority" | "followers") => json!({"partition": "halves"}),
-            None if !others.is_empty() => {
-                shape::with(&self.fault, "NODES", &json!([named, others]))
-            }
-            _ => json!({"partition": "random"}),
+        if self.kind() == "partition" && self.role == Role::Absence {
+            let named = target.names();
+            let others: Vec<&String> = nodes.iter().filter(|it| !named.contains(it)).collect();
+            on = match target {
+                Target::Names(_) if !others.is_empty() => serde_json::to_value((&named, others))?,
+                Target::Leader => return Ok(Fault::partition(Shape::Leader)),
+                Target::There => return Ok(Fault::partition(Shape::There)),
+                Target::One => return Ok(Fault::partition(Shape::One)),
+                Target::Majority | Target::Followers => return Ok(Fault::partition(Shape::Halves)),
+                _ => return Ok(Fault::partition(Shape::Random)),
+            };
         }
+        let mut replacements = vec![("NODES".to_owned(), on)];
+        for (number, name) in (1..).zip(nodes) {
+            replacements.push((format!("n{number}"), name.as_str().into()));
+        }
+        let drawn = shape::draw(&self.fault, random);
+        shape::convert(&shape::with(&drawn, &replacements))
     }
 }
