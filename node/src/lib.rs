@@ -9,7 +9,7 @@
 //!
 //! `storage`, `transport` and `state_machine` do not depend on each other. All modules may use
 //! `config`, `encoding`, `lineage`, `diagnostics` and `bugs`. `cli` also has the commands that work
-//! on a stopped node's data. [`group`] describes the path of a command.
+//! on a stopped node's data, one of which uses [`recovery`]. [`group`] describes the path of a command.
 
 mod bugs;
 pub mod cli;
@@ -19,6 +19,7 @@ mod encoding;
 mod group;
 mod http;
 mod lineage;
+mod recovery;
 mod router;
 mod server;
 mod state_machine;

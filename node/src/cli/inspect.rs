@@ -5,12 +5,13 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use raft::{Configuration, Restored};
+use serde_json::{Value, json};
 
 use crate::encoding::GroupId;
-use crate::storage;
+use crate::storage::{self, Inspection, log_end};
 
 /// Exits with an error if a node could not start from the directory.
-pub(crate) fn run(dir: &Path, records: bool) -> anyhow::Result<ExitCode> {
+pub(crate) fn run(dir: &Path, records: bool, json: bool) -> anyhow::Result<ExitCode> {
     let found = storage::inspect(dir, |position, group, record| {
         if records {
             println!(
@@ -19,6 +20,61 @@ pub(crate) fn run(dir: &Path, records: bool) -> anyhow::Result<ExitCode> {
             );
         }
     })?;
+    if json {
+        println!("{:#}", to_json(&found));
+    } else {
+        print_text(&found);
+    }
+    Ok(if found.is_valid() {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    })
+}
+
+fn to_json(found: &Inspection) -> Value {
+    let identity = found.identity.as_ref().map(|identity| {
+        json!({
+            "node": identity.node,
+            "cluster": identity.cluster,
+            "incarnation": format!("{:016x}", identity.incarnation),
+            "lineage": identity.lineage.map(|lineage| lineage.to_string()),
+        })
+    });
+    let snapshots = found.snapshots.iter();
+    let errors = snapshots.filter_map(|snapshot| snapshot.verified.as_ref().err());
+    let errors = errors.chain(found.log.as_ref().err());
+    let groups = found.log.iter().flat_map(|(groups, _)| groups);
+    let groups = groups.map(|(group, restored)| {
+        let configuration = restored.configuration().map(|(index, members)| {
+            json!({
+                "index": index,
+                "voters": members.voters,
+                "outgoing": members.outgoing,
+                "learners": members.learners,
+                "joining": members.joining,
+            })
+        });
+        let end = log_end(restored);
+        json!({
+            "group": group,
+            "term": restored.hard_state.term,
+            "vote": restored.hard_state.vote,
+            "snapshot_index": restored.snapshot.as_ref().map_or(0, |meta| meta.index),
+            "last_index": end.index,
+            "last_term": end.term,
+            "wiped": restored.wiped,
+            "configuration": configuration,
+        })
+    });
+    json!({
+        "identity": identity,
+        "damage": Vec::from_iter(errors.map(ToString::to_string)),
+        "groups": Vec::from_iter(groups),
+    })
+}
+
+fn print_text(found: &Inspection) {
     match &found.identity {
         Some(identity) => println!(
             "node {} of cluster {:?}, incarnation {:016x}, lineage {}",
@@ -76,11 +132,6 @@ pub(crate) fn run(dir: &Path, records: bool) -> anyhow::Result<ExitCode> {
             }
         }
     }
-    Ok(if found.is_valid() {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
-    })
 }
 
 fn print_group(group: GroupId, restored: &Restored) {

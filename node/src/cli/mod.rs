@@ -42,6 +42,9 @@ enum Command {
         /// Print every record of the log
         #[arg(long)]
         records: bool,
+        /// Print JSON
+        #[arg(long, conflicts_with = "records")]
+        json: bool,
     },
     /// Set the damaged data of a stopped node aside, so that it copies everything from the others
     /// again. Changes nothing without --yes
@@ -60,6 +63,9 @@ enum Command {
         /// New addresses of the node, if they change
         #[arg(long, value_name = "ID=PEER_ADDR,HTTP_ADDR")]
         member: Option<Member>,
+        /// The highest log index on the other nodes. Only matters if a clock is or was wrong
+        #[arg(long, value_name = "INDEX")]
+        above: Option<u64>,
         /// Change the data directory
         #[arg(long)]
         yes: bool,
@@ -108,9 +114,14 @@ fn run(cli: Cli) -> ExitCode {
     let result = match cli.command {
         Command::Serve(config) if config.format => format(&config).map(|()| ExitCode::SUCCESS),
         Command::Serve(config) => serve(&config),
-        Command::Inspect { dir, records } => inspect::run(&dir, records),
+        Command::Inspect { dir, records, json } => inspect::run(&dir, records, json),
         Command::Rebuild { dir, yes } => rebuild::run(&dir, yes),
-        Command::Recover { dir, member, yes } => recover::run(&dir, member.as_ref(), yes),
+        Command::Recover {
+            dir,
+            member,
+            above,
+            yes,
+        } => recover::run(&dir, member.as_ref(), above, yes),
     };
     match result {
         Ok(code) => code,

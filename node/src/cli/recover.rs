@@ -1,25 +1,27 @@
 //! `ordeal-node recover`: makes a surviving node usable after a majority was lost for good.
 //!
-//! The command gives the node's data a new lineage, so that the old nodes cannot join it, and
-//! appends one more entry to the node's log, in a new term: a configuration in which the node is
-//! the only voter. When the node starts, it elects itself and commits the entries in its log.
 //! Entries that the lost majority acknowledged but this node never received are gone, and nobody
 //! can tell which they were. So the command explains this, and changes nothing without `--yes`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::ExitCode;
-use std::sync::mpsc;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, bail};
-use raft::{NodeId, Payload, Restored};
+use raft::{Index, NodeId, Restored};
 
 use crate::config::Member;
 use crate::encoding::GroupId;
-use crate::lineage::Lineage;
-use crate::storage::{self, Append, Identity, Storage, WalOptions};
+use crate::recovery::{Start, recover};
+use crate::storage::{self, Identity, log_end};
 
-pub(crate) fn run(dir: &Path, member: Option<&Member>, yes: bool) -> anyhow::Result<ExitCode> {
+pub(crate) fn run(
+    dir: &Path,
+    member: Option<&Member>,
+    above: Option<Index>,
+    yes: bool,
+) -> anyhow::Result<ExitCode> {
     let identity = Identity::read(dir)?
         .with_context(|| format!("{} is not the data directory of a node", dir.display()))?;
     let node = identity.node;
@@ -29,9 +31,8 @@ pub(crate) fn run(dir: &Path, member: Option<&Member>, yes: bool) -> anyhow::Res
             member.id
         );
     }
-    let (groups, _) = storage::inspect(dir, |_, _, _| {})?
-        .log
-        .context("cannot read the log")?;
+    let found = storage::inspect(dir, |_, _, _| {})?;
+    let (groups, _) = found.log.context("cannot read the log")?;
     if groups.is_empty() {
         bail!("{} contains no groups to recover", dir.display());
     }
@@ -40,28 +41,26 @@ pub(crate) fn run(dir: &Path, member: Option<&Member>, yes: bool) -> anyhow::Res
         println!("Nothing was changed. Use --yes to proceed.");
         return Ok(ExitCode::FAILURE);
     }
-    let storage = Storage::open(dir, &identity.cluster, node, WalOptions::default())?;
-    // Changed first: if this is interrupted, the node has no quorum and can be recovered again.
-    let identity = Identity {
-        lineage: Some(Lineage::random()),
-        ..storage.identity.clone()
-    };
-    identity.write(dir)?;
-    let (synced, completions) = mpsc::channel();
-    let count = storage.restored.len();
-    for (group, restored) in &storage.restored {
-        let synced = synced.clone();
-        let append = only_voter(node, member, restored)?;
-        storage.wal.append(*group, append, move || {
-            let _ = synced.send(());
-        });
+    // An interrupted recovery may have left a snapshot that the log does not name.
+    let snapshots = found.snapshots.iter().flat_map(|file| &file.verified);
+    let ends = groups.values().map(|restored| log_end(restored).index);
+    let used = snapshots
+        .map(|(_, meta)| meta.index)
+        .chain(ends)
+        .chain(above);
+    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+    let now_us = now
+        .context("the clock shows a year before 1970")?
+        .as_micros();
+    let start = Start::choose(now_us.try_into()?, used.max().unwrap_or(0))?;
+    if let Start::AfterGap(index) = start {
+        eprintln!(
+            "warning: this clock is behind that of an earlier recovery, so numbers continue at \
+             {index}; restoring the same data again may repeat them"
+        );
     }
-    drop(synced);
-    let written = completions.iter().take(count).count();
-    storage.wal.close();
-    if written < count {
-        bail!("cannot write to the log: only {written} of {count} groups were changed");
-    }
+    recover(dir, &identity, member, start.index())?;
+    let count = groups.len();
     println!(
         "Node {node} is now the only voter of {count} groups. Start it with its usual flags, then \
          move the data of the old nodes aside and add them again. With their old data they are refused."
@@ -78,14 +77,15 @@ fn explain(node: NodeId, groups: &BTreeMap<GroupId, Restored>) {
          received. Their clients were told that they succeeded.\n\
          What may appear: operations in this node's log that were never acknowledged. Their \
          clients were told that the outcome is unknown.\n\
+         What happens to clients: their sessions and fencing tokens are refused, and every key gets \
+         a new, higher revision.\n\
          What happens to the others: this starts another history of the cluster, which nodes with \
          the old data cannot join. Move their data directories aside, and add them again.\n\
          Before you choose this node, compare the survivors with `ordeal-node inspect`: the log with \
          the highest last term, and then the highest index, is the most recent.\n"
     );
     for (group, restored) in groups {
-        let (entry, snapshot) = (restored.entries.last(), restored.snapshot.as_ref());
-        let last = entry.map_or(snapshot.map_or(0, |meta| meta.index), |entry| entry.index);
+        let last = log_end(restored).index;
         let voters = restored
             .configuration()
             .map(|(_, configuration)| &configuration.voters);
@@ -94,29 +94,4 @@ fn explain(node: NodeId, groups: &BTreeMap<GroupId, Restored>) {
             voters.cloned().unwrap_or_default(),
         );
     }
-}
-
-/// The write that makes the node the only voter of a group.
-fn only_voter(
-    node: NodeId,
-    member: Option<&Member>,
-    restored: &Restored,
-) -> anyhow::Result<Append> {
-    let (hard_state, mut entry) = raft::sole_voter(node, restored);
-    let Payload::Configuration(configuration) = &mut entry.payload else {
-        unreachable!("the entry is a configuration")
-    };
-    if let Some(member) = member {
-        let context = member.addresses.to_context();
-        configuration.context.insert(node, context);
-    }
-    if configuration.context.is_empty() {
-        bail!("the log does not contain the node's addresses; add --member");
-    }
-    Ok(Append {
-        hard_state: Some(hard_state),
-        entries: vec![entry],
-        wiped: Some(false),
-        ..Append::default()
-    })
 }

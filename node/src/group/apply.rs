@@ -45,7 +45,7 @@ pub(super) fn perform(work: Work, group: GroupId, shared: &SharedGroup) -> Event
             let mut answers = Vec::with_capacity(entries.len());
             let mut state = shared.state.write();
             for entry in &entries {
-                answers.push(apply(&mut state, entry, group));
+                answers.push(apply_entry(&mut state, entry, group));
             }
             let (index, clock_ms) = (state.applied(), state.clock_ms());
             drop(state);
@@ -66,7 +66,12 @@ pub(super) fn perform(work: Work, group: GroupId, shared: &SharedGroup) -> Event
     }
 }
 
-fn apply(state: &mut State, entry: &Entry, group: GroupId) -> Result<Answer, Failure> {
+/// Applies the next entry, and returns the answer to the client that has proposed it.
+pub(crate) fn apply_entry(
+    state: &mut State,
+    entry: &Entry,
+    group: GroupId,
+) -> Result<Answer, Failure> {
     match &entry.payload {
         Payload::Command(command) => {
             state

@@ -40,6 +40,7 @@ use crate::config::ReadMode;
 pub(crate) use crate::encoding::GroupId;
 use crate::state_machine::{Answer, State};
 pub(crate) use address_book::AddressBook;
+pub(crate) use apply::apply_entry;
 pub(crate) use engine::{Engine, EngineParts};
 pub(crate) use inbox::Inbox;
 pub(crate) use peer_request::{PeerRequest, decode_response};

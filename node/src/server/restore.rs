@@ -14,7 +14,7 @@ use crate::group::{GroupId, Groups, SharedGroup, load_snapshot};
 use crate::state_machine::{Command, State};
 use crate::storage::{
     Append, Disk, IgnoreSyncErrors, RealDisk, SkipSync, Snapshots, Storage, Wal, WalOptions,
-    claim_groups,
+    claim_groups, is_recovering,
 };
 
 pub(super) fn open(
@@ -31,6 +31,12 @@ pub(super) fn open(
     };
     if bugs.has(Bug::PartialSnapshotFatal) && Storage::has_partial_snapshot(&config.data) {
         bail!("cannot read a snapshot: the file is incomplete");
+    }
+    if is_recovering(&config.data)? {
+        bail!(
+            "cannot start: the recovery of {} was interrupted; run `ordeal-node recover` again",
+            config.data.display()
+        );
     }
     let options = WalOptions {
         disk,

@@ -13,7 +13,7 @@ use super::{State, retain};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Lease {
     owner: String,
-    token: u64,
+    pub(super) token: u64,
     ttl_ms: u64,
     deadline_ms: u64,
 }

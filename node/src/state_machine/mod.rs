@@ -93,6 +93,23 @@ impl State {
         retain(&mut self.incarnations, |node, _| is_member(*node));
     }
 
+    /// Continues at `index`, which exceeds every number that an earlier history has issued. All
+    /// sessions end, and `index` becomes the revision of every key and the token of every lease:
+    /// the old numbers may have stood for something else in the part of the history that is lost.
+    pub(crate) fn start_history(&mut self, index: Index, is_member: impl Fn(NodeId) -> bool) {
+        assert!(
+            index > self.applied,
+            "a new history starts after the old one"
+        );
+        self.applied = index - 1;
+        self.configure(index, is_member);
+        self.revision = index;
+        self.sessions.open.clear();
+        update_all(&mut self.records, |record| record.revision = index);
+        // A lease still keeps others out until it expires.
+        update_all(&mut self.leases, |lease| lease.token = index);
+    }
+
     /// The registered incarnation of a member's data directory.
     pub(crate) fn incarnation(&self, node: NodeId) -> Option<u64> {
         self.incarnations.get(&node).copied()
@@ -198,6 +215,14 @@ fn retain<K: Ord + Clone, V: Clone>(map: &mut OrdMap<K, V>, keep: impl Fn(&K, &V
     for key in removed.map(|(key, _)| key.clone()).collect::<Vec<K>>() {
         map.remove(&key);
     }
+}
+
+fn update_all<K: Ord + Clone, V: Clone>(map: &mut OrdMap<K, V>, update: impl Fn(&mut V)) {
+    let entries = std::mem::take(map).into_iter();
+    map.extend(entries.map(|(key, mut value)| {
+        update(&mut value);
+        (key, value)
+    }));
 }
 
 #[cfg(test)]

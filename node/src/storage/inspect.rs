@@ -8,7 +8,7 @@ use super::wal::recovery::{self, RecordPosition, RecoveryReport};
 use super::wal::segment;
 use super::{log_dir, snapshots_dir};
 use crate::encoding::GroupId;
-use raft::{Restored, SnapshotMeta};
+use raft::{Position, Restored, SnapshotMeta};
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -46,6 +46,14 @@ impl Inspection {
                 .iter()
                 .all(|snapshot| snapshot.verified.is_ok())
     }
+}
+
+/// The last entry of a group's log, or else of its snapshot.
+pub(crate) fn log_end(restored: &Restored) -> Position {
+    let of_snapshot = restored.snapshot.iter().map(|meta| (meta.term, meta.index));
+    let of_log = restored.entries.last().map(|last| (last.term, last.index));
+    let (term, index) = of_snapshot.chain(of_log).max().unwrap_or_default();
+    Position { index, term }
 }
 
 /// Reads a data directory, and calls `visit` for each record of the log in order.

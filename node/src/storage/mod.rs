@@ -6,6 +6,7 @@
 //! DIR/floors                    what was committed before the node joined
 //! DIR/groups                    the number of groups
 //! DIR/rebuilding                present if the data was set aside, in DIR/old-NUMBER
+//! DIR/recovering                present until `ordeal-node recover` has finished
 //! DIR/lock                      locked by the process that uses the directory
 //! DIR/log/SEQUENCE.wal          log segments; SEQUENCE.spare are kept to be overwritten
 //! DIR/log/synced                how far the log was synced
@@ -21,6 +22,7 @@ mod floors;
 mod identity;
 mod inspect;
 mod rebuilding;
+mod recovering;
 mod snapshot;
 mod wal;
 
@@ -31,8 +33,9 @@ pub(crate) use floors::{Commits, Floors};
 pub(crate) use identity::{
     DirectoryLock, Identity, claim_groups, read_next_lineage, write_next_lineage,
 };
-pub(crate) use inspect::inspect;
+pub(crate) use inspect::{Inspection, inspect, log_end};
 pub(crate) use rebuilding::{finish_rebuilding, set_aside};
+pub(crate) use recovering::{begin_recovery, finish_recovery, is_recovering};
 pub(crate) use snapshot::{IncomingSnapshot, Snapshots};
 pub(crate) use wal::disk::{Disk, IgnoreSyncErrors, RealDisk, SkipSync};
 pub(crate) use wal::{Append, Wal, WalOptions};

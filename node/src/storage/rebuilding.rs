@@ -31,7 +31,13 @@ pub(crate) fn set_aside(dir: &Path) -> Result<PathBuf, StorageError> {
     let number = (1..=u32::MAX).find(free).expect("a free number");
     let old = dir.join(format!("old-{number}"));
     fs::create_dir(&old).map_err(|e| StorageError::io("create", &old, e))?;
-    for name in ["log", "snapshots", super::floors::FILE, "identity.json"] {
+    for name in [
+        "log",
+        "snapshots",
+        super::floors::FILE,
+        super::recovering::MARK,
+        "identity.json",
+    ] {
         let path = dir.join(name);
         if path.exists() {
             fs::rename(&path, old.join(name)).map_err(|e| StorageError::io("move", &path, e))?;

@@ -1,8 +1,8 @@
 //! Crashes, restarts and snapshots.
 
-use serde_json::json;
+use serde_json::{Value as Json, json};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, assert_fails, in_session};
 
 #[tokio::test]
 async fn acknowledged_writes_survive_a_crash_of_all_nodes() {
@@ -133,6 +133,20 @@ async fn inspect_prints_the_contents_of_a_data_directory() {
     ] {
         assert!(text.contains(part), "{part:?} is missing in {text}");
     }
+    let inspect = || {
+        let (success, text) = cluster.run_offline("inspect", 1, &["--json"]);
+        (success, serde_json::from_str::<Json>(&text).unwrap())
+    };
+    let (success, found) = inspect();
+    assert!(success && found["damage"] == json!([]), "{found}");
+    assert_eq!(found["identity"]["node"], 1);
+    assert_eq!(found["groups"][0]["configuration"]["voters"], json!([1]));
+    assert!(found["groups"][0]["last_index"].as_u64() > Some(1));
+
+    let mut snapshots = std::fs::read_dir(cluster.node(1).data.join("snapshots")).unwrap();
+    std::fs::write(snapshots.next().unwrap().unwrap().path(), "damaged").unwrap();
+    let (success, found) = inspect();
+    assert!(!success && found["damage"][0].is_string(), "{found}");
 }
 
 #[tokio::test]
@@ -153,6 +167,73 @@ async fn recover_makes_a_survivor_the_only_voter_after_confirmation() {
     cluster.start_node(1);
     cluster.put(1, "new", 1).await;
     assert_eq!(cluster.get(1, "k11").await, Some(json!(11)));
+}
+
+#[tokio::test]
+async fn a_copy_that_is_recovered_twice_repeats_no_number_and_replicates() {
+    let mut cluster = Cluster::start(1, &["--groups=2"]).await;
+    let (data, copy) = (cluster.node(1).data.clone(), tempfile::tempdir().unwrap());
+    let copy_files = |from: &std::path::Path, to: &std::path::Path| {
+        let mut cp = std::process::Command::new("cp");
+        assert!(cp.arg("-aT").args([from, to]).status().unwrap().success());
+    };
+    // A session, a fencing token and a revision.
+    let issue = async |cluster: &Cluster, lease: &str| {
+        let owner = json!({"owner": "me", "ttl_ms": 60_000});
+        let acquire = format!("/lease/{lease}/acquire");
+        [
+            &cluster.retry(1, "POST", "/sessions", None).await["session"],
+            &cluster.retry(1, "POST", &acquire, Some(owner)).await["token"],
+            &cluster.put(1, "k", lease).await["revision"],
+        ]
+        .map(|number| number.as_u64().unwrap())
+    };
+    let mut old = issue(&cluster, "copied").await;
+    cluster.kill(1);
+    copy_files(&data, copy.path());
+    for _ in 0..2 {
+        cluster.kill(1);
+        std::fs::remove_dir_all(&data).unwrap();
+        copy_files(copy.path(), &data);
+        assert!(cluster.run_offline("recover", 1, &["--yes"]).0);
+        cluster.start_node(1);
+        cluster.retry(1, "GET", "/ready", None).await;
+        assert_eq!(cluster.get(1, "k").await, Some(json!("copied")));
+        let headers = in_session(&json!(old[0]), 1);
+        let put = cluster.try_send(1, "PUT", "/kv/k", Some(json!(1)), &headers);
+        assert_fails(&put.await.unwrap(), 410, "session_expired");
+        let cas = json!({"revision": old[2], "value": 1});
+        assert_fails(&cluster.post(1, "/kv/k/cas", cas).await, 409, "mismatch");
+        let new = issue(&cluster, "new").await;
+        assert!(new.iter().min() > old.iter().max(), "{old:?}, then {new:?}");
+        old = new;
+    }
+    cluster.join(2);
+    let join = json!({"changes": [{"join": cluster.member(2)}]});
+    cluster.retry(1, "POST", "/members", Some(join)).await;
+    cluster.wait_for_voters(2, &[1, 2]).await;
+    let read = cluster.retry(2, "GET", "/kv/k?read=follower", None).await;
+    assert_eq!(read["revision"], old[2]);
+}
+
+#[tokio::test]
+async fn an_interrupted_recovery_must_be_repeated() {
+    let mut cluster = Cluster::start(1, &[]).await;
+    cluster.put(1, "k", 1).await;
+    cluster.kill(1);
+    std::fs::write(cluster.node(1).data.join("recovering"), "").unwrap();
+    cluster.start_node(1);
+    assert!(!cluster.wait_for_exit(1).await.success());
+    assert!(cluster.log(1).contains("run `ordeal-node recover` again"));
+
+    // The clock is behind this index.
+    let above = 1_u64 << 52;
+    let flags = ["--yes", "--above", &above.to_string()];
+    let (success, text) = cluster.run_offline("recover", 1, &flags);
+    assert!(success && text.contains("this clock is behind"), "{text}");
+    cluster.start_node(1);
+    assert_eq!(cluster.get(1, "k").await, Some(json!(1)));
+    assert!(cluster.put(1, "k", 2).await["revision"].as_u64() > Some(above));
 }
 
 #[tokio::test]
