@@ -65,7 +65,7 @@ impl Job<'_> {
         };
         let mut turn = None;
         self.switch(&mut turn, purpose).await?;
-        let seen = self.look(wish).await;
+        let seen = self.look(wish).await?;
         let seen_at = Instant::now();
         let plan = plan(&seen, wish).map_err(Refusal::into_error)?;
         for planned in &plan.steps {
@@ -128,16 +128,17 @@ impl Job<'_> {
         Ok(())
     }
 
-    async fn look(&self, wish: &Wish) -> Snapshot {
+    async fn look(&self, wish: &Wish) -> anyhow::Result<Snapshot> {
         let _reminder = Reminder::of("look at the cluster");
         let mut seen = Box::pin(self.operator.settled_snapshot()).await;
         if matches!(wish, Wish::Recover(_) | Wish::Restore { .. }) {
             self.operator.read_disks(&mut seen, DISK_TIMEOUT).await;
+            self.examine_programs(&mut seen).await?;
         }
         if let Wish::Restart(Renewal::Parameters(changes), _) = wish {
             self.predict_candidates(changes, &mut seen);
         }
-        seen
+        Ok(seen)
     }
 
     /// Takes the lock for a purpose. Returns true if it was held already.
@@ -247,7 +248,7 @@ impl Job<'_> {
         loop {
             let now = match seen.take() {
                 Some(seen) => seen,
-                None => self.look(wish).await,
+                None => self.look(wish).await?,
             };
             match course.next(&now) {
                 Ok(step) => return Ok((step, now)),

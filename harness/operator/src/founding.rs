@@ -10,7 +10,9 @@ use ordeal_system::System;
 
 use super::Operator;
 use super::job::Job;
-use super::raft_node::{Installation, RaftNode, UNNAMED, joining_only, lineage_in, runs_node};
+use super::raft_node::{
+    Installation, RaftNode, UNKNOWN_FLAG, UNNAMED, joining_only, lineage_in, runs_node,
+};
 
 /// Writes the first entry of a cluster into a node's empty data folder. Returns false if its program cannot do
 /// that: it is another system, or older than version 0.3.
@@ -20,8 +22,6 @@ pub(super) async fn format(
     daemon: &Daemon,
     lineage: &str,
 ) -> anyhow::Result<bool> {
-    /// The exit code for an unknown flag.
-    const USAGE: i32 = 2;
     if !runs_node(system, daemon) {
         return Ok(false);
     }
@@ -32,7 +32,7 @@ pub(super) async fn format(
     let output = session.attempt(call).await?;
     match output.code {
         Some(0) => Ok(true),
-        Some(USAGE) => Ok(false),
+        Some(UNKNOWN_FLAG) => Ok(false),
         _ => bail!(
             "cannot found the cluster on {}: {}",
             session.name(),

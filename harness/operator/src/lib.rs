@@ -55,7 +55,8 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use ordeal_control::cluster::{Cluster, Host};
 use ordeal_control::daemon::{Daemon, State};
-use ordeal_control::{Control, Session};
+use ordeal_control::{Control, ControlError, Session};
+use ordeal_injector::agent::Rejection;
 use ordeal_system::{Deployment, Members, Node, Observation, Probes, System};
 
 use self::daemons::{DaemonState, Verb};
@@ -188,11 +189,15 @@ impl<'a> Operator<'a> {
         self.site.note_command(&host.name, &member.argv);
         if let Err(error) = member.start(session).await {
             let (part, log_bytes) = parts[parts.len() - 1];
-            let error = error.to_string();
-            let why = error
-                .split("; last lines of its log")
-                .next()
-                .unwrap_or_default();
+            let why = match error {
+                // Its lines of the log may be from an earlier start.
+                ControlError::Rejected {
+                    host,
+                    why: Rejection::NotStarted { why, .. },
+                    ..
+                } => format!("{host}: the daemon did not start: {why}"),
+                other => other.to_string(),
+            };
             bail!(
                 "{why}; {}",
                 daemons::log_since(session, part, log_bytes).await

@@ -20,6 +20,9 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 /// A node that takes longer to report its status is treated as down.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The exit code of `ordeal-node` for a flag that its release lacks.
+pub(super) const UNKNOWN_FLAG: i32 = 2;
+
 /// The node on one host.
 #[derive(Debug)]
 pub struct RaftNode {

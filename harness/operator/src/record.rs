@@ -42,6 +42,9 @@ pub struct Record {
     /// The identity on the disks of `ordeal-node`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) lineage: Option<String>,
+    /// The lineages that the cluster had before its recoveries and restores.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    earlier_lineages: Vec<String>,
     /// True if `cluster wipe` has deleted the last copy of the data.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_wiped: bool,
@@ -129,6 +132,7 @@ impl Record {
             cluster: random_name(),
             supersedes: Vec::new(),
             lineage: None,
+            earlier_lineages: Vec::new(),
             is_wiped: false,
             revision: 0,
             node: 0,
@@ -142,8 +146,19 @@ impl Record {
     pub(super) fn start_anew(&mut self) {
         let old = std::mem::replace(&mut self.cluster, random_name());
         self.supersedes.push(old);
-        self.lineage = None;
+        self.earlier_lineages.extend(self.lineage.take());
         self.is_wiped = false;
+    }
+
+    /// True if these hosts have run the cluster with this lineage, or one that continues it.
+    pub(super) fn has_had_lineage(&self, lineage: &str) -> bool {
+        // A cluster is founded with its name as its lineage.
+        let mut known = self
+            .lineage
+            .iter()
+            .chain(&self.earlier_lineages)
+            .chain(&self.supersedes);
+        known.any(|own| own == lineage)
     }
 
     pub(super) fn parse(text: &[u8]) -> Result<Self, RecordError> {

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use ordeal_control::Call;
 use ordeal_control::daemon::Daemon;
+use ordeal_control::{Call, Session};
 use ordeal_system::{Node, System};
 
-use super::Operator;
 use super::founding::read_lineage;
 use super::job::{Effects, Event, Founded, Job};
 use super::plan::{Snapshot, command_line};
-use super::raft_node::{Installation, RaftNode};
+use super::raft_node::{Installation, RaftNode, UNKNOWN_FLAG};
+use super::survivors::{Disk, Survivors};
 
 /// How long `ordeal-node` may take to read or change a data folder.
 pub(super) const DISK_TIMEOUT: Duration = Duration::from_secs(300);
@@ -47,20 +47,13 @@ impl Job<'_> {
         let installation = Installation::of(&operator.system, &daemon)?;
         let mut founded = Founded::new(name, others, now);
         daemon.kill(operator.session(host)?).await?;
-        founded.said = make_only_voter(
-            operator,
-            &operator.system,
-            operator.node(host),
-            &installation,
-        )
-        .await?;
-        // The rest is advice for those who run the node's command by hand.
-        for line in founded
-            .said
-            .lines()
-            .filter(|line| line.starts_with("group "))
-        {
-            self.user.tell(Event::Note(line));
+        founded.said = self
+            .make_only_voter(&operator.system, operator.node(host), &installation, now)
+            .await?;
+        let own = now.disks.iter().filter_map(|disks| disks.disk(name));
+        for (group, index) in own.flat_map(Disk::last_indexes) {
+            let end = format!("group {group}: the log of this node ends at index {index}");
+            self.user.tell(Event::Note(&end));
         }
         for other in &founded.joining {
             Daemon::named(&daemon.name)
@@ -95,22 +88,56 @@ impl Job<'_> {
         }
         site.save().await
     }
+
+    /// Notes which hosts have a program that would issue the old cluster's numbers again.
+    pub(super) async fn examine_programs(&self, seen: &mut Snapshot) -> anyhow::Result<()> {
+        let operator = self.operator;
+        for name in seen.nodes(|_, host| host.presence.is_deployed() && !host.is_known_foreign()) {
+            let host = operator.host(&name);
+            let program =
+                Installation::of(&operator.system, &operator.daemon(host).await?)?.program;
+            let repeats = repeats_numbers(operator.session(host)?, &program).await?;
+            seen.hosts.entry(name).or_default().repeats_numbers = repeats;
+        }
+        Ok(())
+    }
+
+    /// Makes a stopped node the only voter of its groups; returns the program's output.
+    pub(super) async fn make_only_voter(
+        &self,
+        system: &System,
+        node: &Node,
+        Installation { program, data, .. }: &Installation,
+        now: &Snapshot,
+    ) -> anyhow::Result<String> {
+        let session = self.operator.control.host(&node.name);
+        let member = RaftNode::new(system, node)?.member();
+        let highest = now.disks.as_ref().and_then(Survivors::highest_index);
+        let highest = highest.unwrap_or(0).to_string();
+        let mut argv = vec![
+            program.as_str(),
+            "recover",
+            data,
+            "--member",
+            &member,
+            "--yes",
+        ];
+        if !repeats_numbers(session, program).await? {
+            argv.extend(["--above", &highest]);
+        }
+        let output = session
+            .run_with(Call::new(argv).limit(DISK_TIMEOUT))
+            .await?;
+        for warning in output.stderr.lines() {
+            self.user
+                .tell(Event::Note(&format!("{}: {warning}", node.name)));
+        }
+        Ok(output.stdout)
+    }
 }
 
-/// Makes a stopped node the only voter of its groups; returns the program's output.
-pub(super) async fn make_only_voter(
-    operator: &Operator<'_>,
-    system: &System,
-    node: &Node,
-    Installation { program, data, .. }: &Installation,
-) -> anyhow::Result<String> {
-    let member = RaftNode::new(system, node)?.member();
-    let argv = [program, "recover", data, "--member", &member, "--yes"];
-    let call = Call::new(argv).limit(DISK_TIMEOUT);
-    Ok(operator
-        .control
-        .host(&node.name)
-        .run_with(call)
-        .await?
-        .stdout)
+/// True for the programs that lack `recover --above`.
+async fn repeats_numbers(session: &Session, program: &str) -> anyhow::Result<bool> {
+    let help = Call::new([program, "recover", "--above", "0", "--help"]);
+    Ok(session.attempt(help).await?.code == Some(UNKNOWN_FLAG))
 }

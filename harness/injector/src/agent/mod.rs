@@ -73,6 +73,8 @@ pub enum Rejection {
     Busy(String),
     #[error("{0}")]
     Failed(String),
+    #[error("the daemon did not start: {why}; last lines of its log: {log}")]
+    NotStarted { why: String, log: String },
 }
 
 fn unsupported(reason: impl Into<String>) -> Rejection {

@@ -15,12 +15,11 @@ use crate::backup_file::{Backup, BackupError, Manifest};
 use crate::deploy::{Supply, entry_of};
 use crate::founding::read_lineage;
 use crate::identity::Standing;
-use crate::job::{Effects, Founded, Job};
+use crate::job::{Effects, Event, Founded, Job};
 use crate::plan::{Snapshot, Wish};
-use crate::raft_node::{Installation, joining_only};
+use crate::raft_node::{Installation, UNKNOWN_FLAG, UNNAMED, joining_only};
 use crate::record::{Entry, Record};
-use crate::recover::make_only_voter;
-use crate::survivors::Disk;
+use crate::survivors::{Disk, InspectError};
 
 impl Job<'_> {
     fn restored(&self) -> &Backup {
@@ -37,6 +36,10 @@ impl Job<'_> {
                  {cluster}`; name the backup's system with --system",
                 disk.cluster
             )));
+        }
+        let record = self.operator.site.record.borrow();
+        for line in origin(&self.restored().manifest, disk.lineage.as_deref(), &record) {
+            self.user.tell(Event::Note(&line));
         }
         let (id, all) = (disk.node, self.operator.site.identities.borrow());
         let is_chosen = |host: &String| named.is_empty() || named.contains(host);
@@ -141,7 +144,8 @@ impl Job<'_> {
         session
             .run_with(unpack.stdin(self.restored().archive.clone()).limit(TIMEOUT))
             .await?;
-        make_only_voter(&operator, system, node, &installation).await?;
+        self.make_only_voter(system, node, &installation, now)
+            .await?;
         record.lineage = read_lineage(session, &installation.data).await;
         record.write(session, node.id).await?;
         // The other hosts keep their ids in the new cluster.
@@ -164,6 +168,30 @@ impl Job<'_> {
         effects.founded = founded;
         operator.start(host, daemon, true).await
     }
+}
+
+/// Says when and where a backup was taken, and warns unless that is known to be the cluster in the record.
+fn origin(manifest: &Manifest, lineage: Option<&str>, record: &Record) -> Vec<String> {
+    let lineage = lineage.filter(|lineage| *lineage != UNNAMED);
+    let (taken, cluster) = (&manifest.taken, &manifest.cluster);
+    let identity = lineage.map(|lineage| format!(" (lineage {lineage})"));
+    let mut lines = vec![format!(
+        "the backup was taken at {taken} from node {} of the cluster {cluster}{}",
+        manifest.node,
+        identity.unwrap_or_default()
+    )];
+    match (lineage, &record.lineage) {
+        (Some(lineage), _) if record.has_had_lineage(lineage) => {}
+        (Some(_), Some(own)) => lines.push(format!(
+            "warning: the backup is of another cluster than the one on these hosts (lineage {own})"
+        )),
+        // The hosts have no cluster.
+        _ if record.nodes.is_empty() => {}
+        _ => lines.push(
+            "warning: the backup may be of another cluster than the one on these hosts: one of them has no lineage".into(),
+        ),
+    }
+    lines
 }
 
 /// Reads a backup. A damaged one is refused; any other problem is a usage error.
@@ -191,13 +219,17 @@ fn inspect(backup: &Backup, file: &Path) -> anyhow::Result<Disk> {
     ordeal_system::archive::unpack_compressed(&backup.archive, folder.path())
         .map_err(|why| damaged(why.to_string().as_bytes()))?;
     let mut node = Command::new(find_program("ordeal-node", Path::new("."), Kind::Lab)?);
-    let inspected = node.arg("inspect").arg(folder.path()).output();
+    let inspected = node.args(["inspect", "--json"]).arg(folder.path()).output();
     let inspected = inspected.context("cannot run ordeal-node")?;
     ensure!(
-        inspected.status.success(),
-        damaged(&[inspected.stdout, inspected.stderr].concat())
+        inspected.status.code() != Some(UNKNOWN_FLAG),
+        "cannot check the backup: the ordeal-node on this machine is older than ordeal; install both together"
     );
-    let disk = Disk::parse(&String::from_utf8_lossy(&inspected.stdout))?;
+    let disk = match Disk::from_json(&String::from_utf8_lossy(&inspected.stdout)) {
+        Err(InspectError::Damaged(why)) => bail!(damaged(why.as_bytes())),
+        _ if !inspected.status.success() => bail!(damaged(&inspected.stderr)),
+        disk => disk?,
+    };
     let disk = disk.filter(|disk| disk.node == backup.manifest.node);
     Ok(disk.ok_or_else(|| damaged(b"it does not contain the log of its node"))?)
 }
@@ -206,6 +238,30 @@ fn inspect(backup: &Backup, file: &Path) -> anyhow::Result<Disk> {
 mod tests {
     use super::*;
     use crate::backup_file::NewBackup;
+    use crate::record::Setup;
+
+    #[test]
+    fn a_backup_is_named_and_only_that_of_another_cluster_gets_a_warning() {
+        let manifest = serde_json::json!({"cluster": "staging", "node": 2, "committed": [],
+            "version": "", "taken": "2026-01-02T03:04:05Z", "bytes": 0, "sha256": ""});
+        let manifest: Manifest = serde_json::from_value(manifest).unwrap();
+        let mut record = Record::new(Setup::default(), Vec::new());
+        assert_eq!(
+            origin(&manifest, Some("a"), &record),
+            [
+                "the backup was taken at 2026-01-02T03:04:05Z from node 2 of the cluster staging (lineage a)"
+            ]
+        );
+        record.put(Entry::member(1, "n1", None));
+        for lineage in ["a", "b", "c"] {
+            record.start_anew();
+            record.lineage = Some(lineage.into());
+        }
+        let warning = |lineage| origin(&manifest, Some(lineage), &record)[1..].concat();
+        assert_eq!(["a", "b", "c"].map(warning), ["", "", ""]);
+        assert!(warning("d").contains("is of another cluster"));
+        assert!(warning(UNNAMED).contains("may be of another cluster"));
+    }
 
     #[test]
     fn a_backup_with_a_correct_digest_must_still_hold_the_log_of_its_node() {

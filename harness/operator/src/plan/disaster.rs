@@ -40,6 +40,9 @@ pub(super) fn recover(now: &Snapshot, node: &str, others: &[String]) -> Result<V
             unreachable.join(", ")
         ));
     }
+    risks.extend(repeated_numbers(
+        &now.nodes(|name, host| name == node && host.repeats_numbers),
+    ));
     Ok(risks.into_iter().map(|text| (Hazard::Data, text)).collect())
 }
 
@@ -81,7 +84,21 @@ pub(super) fn restore(now: &Snapshot, hosts: &[String]) -> Result<Vec<Risk>, Ref
             in_brackets(alternative)
         )));
     }
+    // The restored node gets the program of one of these.
+    let donors = now.nodes(|node, host| now.may_be_member(node) && host.repeats_numbers);
+    risks.extend(repeated_numbers(&donors).map(|text| (Hazard::Data, text)));
     Ok(risks)
+}
+
+fn repeated_numbers(nodes: &[String]) -> Option<String> {
+    (!nodes.is_empty()).then(|| {
+        format!(
+            "the program on {} is of an earlier release, which issues session numbers, fencing tokens and \
+             revisions again, so that acknowledged writes can be lost (`ordeal cluster upgrade --binary FILE` \
+             also works on a cluster that is down)",
+            nodes.join(", ")
+        )
+    })
 }
 
 fn in_brackets(advice: Option<String>) -> String {
@@ -131,13 +148,7 @@ mod tests {
 
     /// n1 is behind n2, and n3 cannot be read.
     fn survivors() -> Survivors {
-        let disk = |index: u64| {
-            let text = format!(
-                "node 1 of cluster \"c\", incarnation 1, lineage 0\n\
-                 group 0 term 1 vote 1 snapshot 0 entries 1..={index} last term 1"
-            );
-            Disk::parse(&text).unwrap().unwrap()
-        };
+        let disk = |index| Disk::with_logs("0", &[(1, index)]);
         Survivors {
             disks: vec![("n1".into(), disk(5)), ("n2".into(), disk(8))],
             unread: vec![("n3".into(), "its log is damaged".into())],

@@ -127,6 +127,8 @@ pub struct HostState {
     pub(crate) is_address_taken: bool,
     /// True if the user has deleted all data of the cluster.
     pub(crate) was_wiped: bool,
+    /// True if its program continues the old numbers after a recovery. Only asked for a recovery or a restore.
+    pub(crate) repeats_numbers: bool,
     pub(crate) has_checked_links: bool,
     pub(crate) has_checked_alarms: bool,
     /// Whether it stands for election with the parameters that the command sets, if it sets any.

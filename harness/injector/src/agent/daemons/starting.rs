@@ -88,10 +88,10 @@ impl Pidfile {
         }
         self.await_parent()?;
         let why = report.lines().last().unwrap_or("no reason is known");
-        bail!(
-            "the daemon did not start: {why}; last lines of its log: {}",
-            logs::tail(log, 3)
-        )
+        bail!(crate::agent::Rejection::NotStarted {
+            why: why.to_owned(),
+            log: logs::tail(log, 3),
+        })
     }
 
     /// The record of an operated daemon names its user, and then the paths that belong to that user.

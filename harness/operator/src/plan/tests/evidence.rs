@@ -279,3 +279,19 @@ fn force_accepts_no_new_risk_of_a_later_step() {
             .contains("the quorum would be lost")
     );
 }
+
+#[test]
+fn a_restore_with_a_program_that_repeats_numbers_needs_force() {
+    let mut seen = stopped();
+    for node in ["n1", "n2", "n3"] {
+        seen.empty(node);
+    }
+    let restore = Wish::Restore {
+        file: "backup".into(),
+        node: "n1".into(),
+        named: Vec::new(),
+    };
+    assert_eq!(objections(&seen, &restore), "");
+    seen.hosts.get_mut("n2").unwrap().repeats_numbers = true;
+    assert!(objections(&seen, &restore).starts_with("the program on n2 is of an earlier release"));
+}

@@ -365,11 +365,12 @@ fn report(context: &Context, job: Job<'_>, wish: &Wish, effects: &Effects) -> an
             context.print(&taken.manifest, text)
         }
         (Wish::Restore { .. }, _, Some(backup)) => {
-            let cluster = &backup.manifest.cluster;
+            let (cluster, taken) = (&backup.manifest.cluster, &backup.manifest.taken);
             let text = format!("{voter} has the data of {cluster} and is the only voter{next}");
             let join = [&founded.joining[..], &founded.unreachable].concat();
             context.print(
-                &json!({"restored": voter, "join": join, "set_aside": set_aside}),
+                &json!({"restored": voter, "join": join, "set_aside": set_aside,
+                        "cluster": cluster, "taken": taken}),
                 text,
             )
         }
@@ -398,9 +399,8 @@ fn show_history(context: &Context, changes: &[history::Change]) -> anyhow::Resul
 
 fn verify(context: &Context, file: &Path) -> anyhow::Result<()> {
     let manifest = backup::verify(file)?;
-    let entries: u64 = manifest.committed.iter().map(|(_, index)| index).sum();
     let text = format!(
-        "{} is complete: node {} of {} with {entries} committed entries, taken {}",
+        "{} is complete: node {} of {}, taken {}",
         file.display(),
         manifest.node,
         manifest.cluster,

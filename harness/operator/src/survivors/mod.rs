@@ -1,5 +1,7 @@
 //! Compares the data that the nodes of `raft-node` have on their disks, whether they run or not.
 
+mod former;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -8,9 +10,10 @@ use futures::future::join_all;
 use ordeal_control::Call;
 use ordeal_control::cluster::Host;
 use ordeal_control::daemon::Daemon;
+use serde::Deserialize;
 
 use super::Operator;
-use super::raft_node::Installation;
+use super::raft_node::{Installation, UNKNOWN_FLAG};
 
 /// A node that runs can delete a file while it is being read.
 const ATTEMPTS: usize = 3;
@@ -28,78 +31,69 @@ pub(super) struct Disk {
     pub(super) node: u64,
     pub(super) cluster: String,
     /// Logs of different lineages have different entries at the same index.
-    lineage: String,
+    pub(super) lineage: Option<String>,
     /// Only groups with at least one entry.
     groups: BTreeMap<u64, LogEnd>,
     /// True if the node lost its disk earlier, and was not readmitted.
     pub(super) was_wiped: bool,
 }
 
+/// The output of `ordeal-node inspect --json`.
+#[derive(Deserialize)]
+struct Report {
+    identity: Option<ReportedIdentity>,
+    damage: Vec<String>,
+    groups: Vec<ReportedGroup>,
+}
+
+#[derive(Deserialize)]
+struct ReportedIdentity {
+    node: u64,
+    cluster: String,
+    lineage: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct ReportedGroup {
+    group: u64,
+    last_term: u64,
+    last_index: u64,
+    wiped: bool,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum InspectError {
+    #[error("{0}")]
+    Damaged(String),
+    #[error("unexpected output of `ordeal-node inspect --json`")]
+    Unreadable(#[from] serde_json::Error),
+}
+
 impl Disk {
-    /// Reads the text of `inspect`, which the nodes of all releases print. None if the folder has no log.
-    pub(super) fn parse(text: &str) -> anyhow::Result<Option<Self>> {
-        let first = text.lines().next().unwrap_or_default();
-        if first.starts_with("no identity") {
-            return Ok(None);
+    /// Reads the output of `inspect --json`. None if the folder has no log.
+    pub(super) fn from_json(text: &str) -> Result<Option<Self>, InspectError> {
+        let report: Report = serde_json::from_str(text)?;
+        if !report.damage.is_empty() {
+            return Err(InspectError::Damaged(report.damage.join("; ")));
         }
-        let unexpected = |line: &str| format!("unexpected output of `inspect`: {line:?}");
-        let identity = || {
-            let (node, rest) = first.strip_prefix("node ")?.split_once(" of cluster \"")?;
-            let (cluster, rest) = rest.rsplit_once("\", incarnation ")?;
-            Some(Self {
-                node: node.parse().ok()?,
-                cluster: cluster.to_owned(),
-                lineage: rest.split_once(", lineage ").unwrap_or_default().1.into(),
-                groups: BTreeMap::new(),
-                was_wiped: text.contains("disk lost"),
-            })
-        };
-        let mut disk = identity().with_context(|| unexpected(first))?;
-        let mut snapshots = BTreeMap::new();
-        for line in text.lines() {
-            let words: Vec<&str> = line.split([' ', ',']).collect();
-            let number = |word: &str| word.parse::<u64>().with_context(|| unexpected(line));
-            match words[..] {
-                ["snapshot", ..] => {
-                    for part in words.windows(6) {
-                        if let ["group", group, "index", index, "term", term] = *part {
-                            snapshots.insert((number(group)?, number(index)?), number(term)?);
-                        }
-                    }
-                }
-                [
-                    "group",
-                    group,
-                    "term",
-                    _,
-                    "vote",
-                    _,
-                    "snapshot",
-                    snapshot,
-                    "entries",
-                    range,
-                    "last",
-                    "term",
-                    term,
-                    ..,
-                ] => {
-                    let (group, snapshot) = (number(group)?, number(snapshot)?);
-                    let last = LogEnd {
-                        term: number(term)?,
-                        index: number(range.rsplit('=').next().unwrap_or(range))?,
-                    };
-                    let of_snapshot = LogEnd {
-                        term: snapshots.get(&(group, snapshot)).copied().unwrap_or(0),
-                        index: snapshot,
-                    };
-                    let end = last.max(of_snapshot);
-                    disk.groups.extend((end.index > 0).then_some((group, end)));
-                }
-                ["group", _, "term", ..] => bail!(unexpected(line)),
-                _ => {}
-            }
-        }
-        Ok(Some(disk).filter(|disk| !disk.groups.is_empty()))
+        let groups = report.groups.iter().filter(|group| group.last_index > 0);
+        let ends = groups.map(|group| {
+            let (term, index) = (group.last_term, group.last_index);
+            (group.group, LogEnd { term, index })
+        });
+        let disk = report.identity.map(|identity| Self {
+            node: identity.node,
+            cluster: identity.cluster,
+            lineage: identity.lineage,
+            groups: ends.collect(),
+            was_wiped: report.groups.iter().any(|group| group.wiped),
+        });
+        Ok(disk.filter(|disk| !disk.groups.is_empty()))
+    }
+
+    /// The number of each group, and the last index in its log.
+    pub(super) fn last_indexes(&self) -> impl Iterator<Item = (u64, u64)> {
+        self.groups.iter().map(|(group, end)| (*group, end.index))
     }
 
     fn end(&self, group: u64) -> LogEnd {
@@ -143,6 +137,12 @@ impl Survivors {
     pub(super) fn disk(&self, node: &str) -> Option<&Disk> {
         let found = self.disks.iter().find(|(name, _)| name == node);
         found.map(|(_, disk)| disk)
+    }
+
+    /// The highest index in any log, of any lineage.
+    pub(super) fn highest_index(&self) -> Option<u64> {
+        let ends = self.disks.iter().flat_map(|(_, disk)| disk.last_indexes());
+        ends.map(|(_, index)| index).max()
     }
 
     /// The node whose logs are at least as recent as all others. None if there is no such node, or if the
@@ -193,45 +193,61 @@ async fn read(
             Some(daemon) => Installation::of(system, &daemon)?,
             None => Installation::planned(system)?,
         };
+    let inspect = |flags: &[&str]| {
+        let argv = [&[&*program, "inspect", &data], flags].concat();
+        session.attempt(Call::new(argv).limit(limit))
+    };
     let mut why = String::new();
     for _ in 0..ATTEMPTS {
-        let call = Call::new([&program, "inspect", &data]).limit(limit);
-        let output = session.attempt(call).await?;
+        let mut output = inspect(&["--json"]).await?;
+        let is_former = output.code == Some(UNKNOWN_FLAG);
+        if is_former {
+            output = inspect(&[]).await?;
+        }
         if output.code == Some(0) {
-            let disk = Disk::parse(&output.stdout)?;
+            let disk = if is_former {
+                former::parse(&output.stdout)?
+            } else {
+                Disk::from_json(&output.stdout)?
+            };
             let node = disk.as_ref().map_or(host.id, |disk| disk.node);
             ensure!(node == host.id, "its data belongs to node {node}");
             return Ok(disk);
         }
-        let damaged = output.stdout.lines().find(|line| line.contains("DAMAGED"));
-        damaged.unwrap_or(output.stderr.trim()).clone_into(&mut why);
+        let damage = match Disk::from_json(&output.stdout) {
+            _ if is_former => former::damage(&output.stdout).map(str::to_owned),
+            Err(InspectError::Damaged(damage)) => Some(damage),
+            _ => None,
+        };
+        why = damage.unwrap_or_else(|| output.stderr.trim().to_owned());
     }
     bail!("its data cannot be read: {why}")
 }
 
 #[cfg(test)]
+impl Disk {
+    /// A disk whose logs end at these terms and indexes.
+    pub(crate) fn with_logs(lineage: &str, ends: &[(u64, u64)]) -> Self {
+        let ends = ends.iter().map(|&(term, index)| LogEnd { term, index });
+        Self {
+            node: 1,
+            cluster: "ordeal".into(),
+            lineage: Some(lineage.into()),
+            groups: (0..).zip(ends).collect(),
+            was_wiped: false,
+        }
+    }
+}
+
+#[cfg(test)]
 mod tests {
-    use rand::rngs::StdRng;
-    use rand::{RngExt as _, SeedableRng as _};
+    use serde_json::json;
 
     use super::*;
 
-    /// The output of `inspect` for logs that end at these terms and indexes.
-    fn text(lineage: &str, ends: &[(u64, u64)]) -> String {
-        let mut lines = vec![format!(
-            "node 2 of cluster \"ordeal\", incarnation 00000000000000aa, lineage {lineage}"
-        )];
-        lines.extend(ends.iter().enumerate().map(|(group, (term, index))| {
-            format!(
-                "group {group} term 9 vote none snapshot 0 entries 1..={index} last term {term}"
-            )
-        }));
-        lines.join("\n")
-    }
-
     fn survivors(logs: &[(&str, &[(u64, u64)])]) -> Survivors {
         let disks = logs.iter().enumerate().map(|(at, (lineage, ends))| {
-            let disk = Disk::parse(&text(lineage, ends)).unwrap().unwrap();
+            let disk = Disk::with_logs(lineage, ends);
             (format!("n{}", at + 1), disk)
         });
         Survivors {
@@ -260,31 +276,22 @@ mod tests {
     }
 
     #[test]
-    fn a_log_without_entries_ends_with_its_snapshot() {
-        let text = text("0", &[])
-            + "\nsnapshot /a b/0-70.snap group 0 index 70 term 4, checksums valid, voters {1}\n\
-               group 0 term 9 vote 1 snapshot 70 entries 0..=0 last term 0, disk lost: no vote";
-        let disk = Disk::parse(&text).unwrap().unwrap();
-        assert_eq!(disk.end(0), LogEnd { term: 4, index: 70 });
+    fn a_report_gives_a_disk_unless_it_is_empty_damaged_or_unreadable() {
+        let read = |damage: &[&str], last_index: u64| {
+            let group =
+                json!({"group": 1, "last_term": 4, "last_index": last_index, "wiped": true});
+            let identity = json!({"node": 2, "cluster": "c", "lineage": "7"});
+            let report = json!({"identity": identity, "damage": damage, "groups": [group]});
+            Disk::from_json(&report.to_string())
+        };
+        let disk = read(&[], 70).unwrap().unwrap();
+        assert_eq!(disk.end(1), LogEnd { term: 4, index: 70 });
         assert!(disk.was_wiped);
-        assert_eq!(Disk::parse("no identity: it is new").unwrap(), None);
-        assert!(Disk::parse("usage: etcd").is_err());
-    }
-
-    #[test]
-    fn random_logs_are_read_back_and_cut_lines_never_add_entries() {
-        let seed = std::env::var("ORDEAL_SEED").map_or(1, |it| it.parse().unwrap());
-        let mut random = StdRng::seed_from_u64(seed);
-        for _ in 0..500 {
-            let mut number = || random.random_range(1..1000);
-            let ends: Vec<(u64, u64)> = (0..=number() % 4).map(|_| (number(), number())).collect();
-            let text = text("0", &ends);
-            let disk = Disk::parse(&text).unwrap().unwrap();
-            let read = disk.groups.values().map(|end| (end.term, end.index));
-            assert_eq!(read.collect::<Vec<_>>(), ends, "ORDEAL_SEED={seed}");
-            if let Ok(Some(cut)) = Disk::parse(&text[..random.random_range(0..text.len())]) {
-                assert_eq!(cut.lead_over(&disk), None, "ORDEAL_SEED={seed}");
-            }
-        }
+        assert_eq!(read(&[], 0).unwrap(), None);
+        assert!(matches!(read(&["torn"], 70), Err(InspectError::Damaged(_))));
+        assert!(matches!(
+            Disk::from_json("{}"),
+            Err(InspectError::Unreadable(_))
+        ));
     }
 }
