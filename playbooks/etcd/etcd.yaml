@@ -101,6 +101,9 @@ health:
   commit:                       # the list of alarms is read through the log
     http: {method: POST, path: /v3/maintenance/alarm, body: "{}"}
     answer: status == 200
+  stored:                       # a member whose log hangs stops applying entries
+    http: {method: POST, path: /v3/maintenance/status, body: "{}"}
+    answer: json.raftAppliedIndex | int
   state:                        # the number of keys, and the names and revisions of the first 10,000
     http:
       method: POST

@@ -9,6 +9,7 @@ use ordeal_doctor::consent;
 use ordeal_store::exit::Unfinished;
 use ordeal_system::{Change, ChangeStep, Configuration};
 
+use super::Operator;
 use super::daemons::Verb;
 use super::history;
 use super::job::{Effects, Event, Job};
@@ -38,6 +39,7 @@ fn lock_for(step: &Step) -> Option<Use> {
         Step::Change(ChangeStep::CatchUp(_)) => return None,
         Step::Control(Verb::Start | Verb::Resume, _) => Use::Start,
         Step::Wipe(_)
+        | Step::SetAside(_)
         | Step::Found(_)
         | Step::FoundAgain(_)
         | Step::Install(_)
@@ -130,7 +132,12 @@ impl Job<'_> {
 
     async fn look(&self, wish: &Wish) -> anyhow::Result<Snapshot> {
         let _reminder = Reminder::of("look at the cluster");
-        let mut seen = Box::pin(self.operator.settled_snapshot()).await;
+        let mut seen = Box::pin(Operator::settled(async || match wish {
+            // A start needs no quorum, and may be what brings one back.
+            Wish::Control(Verb::Start | Verb::Resume, _) => self.operator.snapshot().await,
+            _ => self.operator.proven_snapshot().await,
+        }))
+        .await;
         if matches!(wish, Wish::Recover(_) | Wish::Restore { .. }) {
             self.operator.read_disks(&mut seen, DISK_TIMEOUT).await;
             self.examine_programs(&mut seen).await?;
@@ -210,7 +217,7 @@ impl Job<'_> {
                 // A restart ends with all nodes up, even if the user has accepted an outage.
                 commits: may_end_commits
                     && (matches!(step, Step::Restart(..)) || !plan.risks_quorum())
-                    && Box::pin(self.commits(&now)).await,
+                    && self.commits(&now),
                 period: if is_first_restart {
                     self.watch
                 } else {
@@ -292,7 +299,7 @@ impl Job<'_> {
     async fn check_needs(&self, step: &Step, seen: &Snapshot) -> anyhow::Result<()> {
         match step {
             Step::Restart(renewal, node) => self.check_renewal(renewal, node, seen).await,
-            Step::Wipe(nodes) => self.check_data(nodes, seen).await,
+            Step::Wipe(nodes) | Step::SetAside(nodes) => self.check_data(nodes, seen).await,
             Step::Found(nodes) => self.check_founders(nodes).await,
             Step::Install(nodes) => self.check_joiners(nodes, seen).await,
             Step::Relocate(_) => self.check_issuer(),
@@ -326,6 +333,7 @@ impl Job<'_> {
                     .push(self.renew(renewal, node, now, watch).await?);
             }
             Step::Wipe(nodes) => self.wipe(nodes, now, effects).await?,
+            Step::SetAside(nodes) => self.shelve(nodes, effects).await?,
             Step::Found(nodes) => self.found(nodes, now, effects).await?,
             Step::FoundAgain(nodes) => self.found_again(nodes).await?,
             Step::Provide(program, nodes) => self.provide(program, nodes).await?,

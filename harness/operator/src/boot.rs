@@ -19,7 +19,7 @@ impl Job<'_> {
             Step::Control(verb, nodes) => {
                 (nodes.clone(), matches!(verb, Verb::Start | Verb::Resume))
             }
-            Step::Wipe(nodes) => (nodes.clone(), false),
+            Step::Wipe(nodes) | Step::SetAside(nodes) => (nodes.clone(), false),
             Step::Found(nodes) => (nodes.clone(), true),
             Step::Install(nodes) => (nodes.clone(), !self.operator.system.starts_when_added()),
             Step::Restart(_, node)

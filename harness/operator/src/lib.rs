@@ -79,6 +79,8 @@ pub struct Operator<'a> {
     pub probes: Arc<Probes>,
     /// None if the system file does not describe the members.
     members: Option<Members>,
+    /// True if the system runs `ordeal-node`.
+    is_raft_node: bool,
 }
 
 impl<'a> Operator<'a> {
@@ -105,6 +107,7 @@ impl<'a> Operator<'a> {
             cluster: &site.cluster,
             control,
             members: members.map(|it| it.operated(site.token.clone(), foreign)),
+            is_raft_node: raft_node::is_raft_node(&system),
             probes,
             system,
         })

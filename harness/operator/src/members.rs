@@ -28,8 +28,17 @@ impl Job<'_> {
             } => self.adding(target)?,
             _ => self.readdressed()?,
         };
-        let members = operator.as_ref().unwrap_or(self.operator).members()?;
-        let taken = members.take(step, self.within, progress).await;
+        let operator = operator.as_ref().unwrap_or(self.operator);
+        let members = operator.members()?;
+        let taken = match step {
+            ChangeStep::CatchUp(node) if operator.proves_storage() => {
+                let within = self
+                    .within
+                    .unwrap_or(operator.system.definition.ready.within.0);
+                Box::pin(operator.catch_up(node, within, progress)).await
+            }
+            _ => members.take(step, self.within, progress).await,
+        };
         self.user.tell(Event::ProgressEnded);
         taken.map_err(anyhow::Error::msg)
     }

@@ -79,6 +79,23 @@ impl Job<'_> {
         Ok(())
     }
 
+    /// Like [`wipe`](Self::wipe), but deletes nothing.
+    pub(super) async fn shelve(
+        &self,
+        nodes: &[String],
+        effects: &mut Effects,
+    ) -> anyhow::Result<()> {
+        let system = &self.operator.system;
+        for host in self.operator.hosts(nodes) {
+            let session = self.operator.session(host)?;
+            Daemon::named(&system.definition.name).kill(session).await?;
+            let places = system.set_data_aside(session).await?;
+            effects.set_aside.extend(SetAside::on(host, places));
+            effects.nodes.push(host.name.clone());
+        }
+        Ok(())
+    }
+
     /// Disables nodes and moves their data away. The user learns the places at once, because a later step
     /// may fail.
     pub(super) async fn set_data_aside(

@@ -121,7 +121,7 @@ impl Progress<'_> {
                 );
                 return (format!("the {} of {node}", noun(renewal)), left);
             }
-            Step::Wipe(nodes) => format!(
+            Step::Wipe(nodes) | Step::SetAside(nodes) => format!(
                 "{} may have a part of the data, and must not start",
                 nodes.join(", ")
             ),

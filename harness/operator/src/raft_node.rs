@@ -1,6 +1,7 @@
 //! The HTTP API of `ordeal-node`, for the commands that only this system has: `kv`, and `backup`,
 //! `restore` and `recover` of `cluster`.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -129,16 +130,17 @@ pub(super) fn runs_node(system: &System, daemon: &Daemon) -> bool {
         && founders(&daemon.argv).next().is_some()
 }
 
-/// Adds `members.view.committed` to a system that reads its members as `raft-node` does. The files of version 0.2
-/// lack it, and so do their copies and the records of their clusters.
-pub(super) fn complete_view(system: &mut System) {
-    const GROUP: &str = "json.groups[group or 0]";
-    if let Some(view) = system.definition.members.as_mut().map(|it| &mut it.view)
-        && view.voters == format!("{GROUP}.configuration.voters")
-    {
-        view.committed
-            .get_or_insert_with(|| format!("{GROUP}.configuration.index <= {GROUP}.commit"));
+/// A key of each group. The node takes the CRC32C of a key modulo the number of groups.
+pub(super) fn key_of_each_group(groups: usize) -> Vec<String> {
+    let mut keys = BTreeMap::new();
+    let mut number = 0_u64;
+    while keys.len() < groups {
+        let key = format!("ordeal-health-{number}");
+        keys.entry(crc32c::crc32c(key.as_bytes()) as usize % groups)
+            .or_insert(key);
+        number += 1;
     }
+    keys.into_values().collect()
 }
 
 /// A Raft group on one node.
@@ -153,6 +155,46 @@ pub struct Group {
     pub applied: u64,
     /// Index of the last entry in the log.
     pub last_index: u64,
+    /// The latest terms in the log, each after the index of its first entry.
+    #[serde(default)]
+    terms: Vec<(u64, u64)>,
+    /// Missing in nodes from before 0.1.0, for which the last applied entry stands in.
+    synced: Option<Synced>,
+    configuration: Option<GroupMembers>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+struct Synced {
+    index: u64,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+struct GroupMembers {
+    voters: BTreeSet<u64>,
+    outgoing: BTreeSet<u64>,
+    learners: BTreeSet<u64>,
+    joining: BTreeSet<u64>,
+}
+
+impl Group {
+    /// The term and the index of the last entry on the node's disk.
+    pub(super) fn last_synced(&self) -> (u64, u64) {
+        let Some(Synced { index }) = self.synced else {
+            return (self.term, self.applied);
+        };
+        // The disk still has entries that a new leader has overwritten.
+        if index > self.last_index {
+            return (0, 0);
+        }
+        let start = self.terms.iter().rfind(|(first, _)| *first <= index);
+        (start.map_or(0, |(_, term)| *term), index)
+    }
+
+    pub(super) fn members(&self) -> Option<BTreeSet<u64>> {
+        let all = self.configuration.as_ref()?;
+        Some(&(&all.voters | &all.outgoing) | &(&all.learners | &all.joining))
+    }
 }
 
 impl Status {
@@ -193,6 +235,12 @@ impl Installation {
     pub fn planned(system: &Arc<System>) -> anyhow::Result<Self> {
         Self::of(system, &system.daemon_of(&system.nodes[0])?)
     }
+}
+
+/// True if a system runs `ordeal-node`, and names its ports as `raft-node` does.
+pub(super) fn is_raft_node(system: &Arc<System>) -> bool {
+    let has_port = |name| system.parameters.get(name).is_some_and(Value::is_u64);
+    Installation::planned(system).is_ok() && has_port("http_port") && has_port("peer_port")
 }
 
 fn other_system(system: &System) -> String {
@@ -270,6 +318,23 @@ impl RaftNode {
         Ok((response.status, body))
     }
 
+    /// Commits a transaction that only reads a key, in the group of that key.
+    pub(super) async fn commit(&self, key: &str, limit: Duration) -> anyhow::Result<()> {
+        let read = serde_json::json!({"ops": [{"f": "r", "key": key}]});
+        match self
+            .send_within(Method::POST, "/txn", Some(&read), limit)
+            .await?
+        {
+            (200, _) => Ok(()),
+            (status, body) => {
+                let why = body["error"]["message"]
+                    .as_str()
+                    .map_or_else(|| body.to_string(), str::to_owned);
+                bail!("{} responded with status {status}: {why}", self.name)
+            }
+        }
+    }
+
     /// The node's status.
     pub async fn status(&self) -> anyhow::Result<Status> {
         let response = self.send_within(Method::GET, "/status", None, STATUS_TIMEOUT);
@@ -322,17 +387,18 @@ mod tests {
     }
 
     #[test]
-    fn only_a_view_of_the_node_is_completed() {
-        for name in ["raft-node", "raft-node-tls", "etcd", "hashicorp-raft"] {
-            let source = ordeal_system::find(name, std::path::Path::new(".")).unwrap();
-            let nodes = vec![ordeal_system::Node::new("n1", 1, "192.0.2.1", false)];
-            let mut system = ordeal_system::compile(&source, &[].into(), nodes).unwrap();
-            let members = system.definition.members.as_mut().unwrap();
-            let shipped = members.view.committed.take();
-            complete_view(&mut system);
-            let completed = system.definition.members.unwrap().view.committed;
-            assert_eq!(completed, shipped, "{name}");
-        }
+    fn the_synced_entry_has_its_own_term_and_an_overwritten_one_does_not_count() {
+        let last_synced = |index: u64| {
+            let group = serde_json::json!({"group": 0, "term": 7, "commit": 0, "applied": 0,
+                "last_index": 20, "terms": [[1, 2], [11, 7]], "synced": {"index": index}});
+            serde_json::from_value::<Group>(group)
+                .unwrap()
+                .last_synced()
+        };
+        assert_eq!(
+            [10, 11, 20, 21].map(last_synced),
+            [(2, 10), (7, 11), (7, 20), (0, 0)]
+        );
     }
 
     #[test]

@@ -14,7 +14,7 @@ use ordeal_yaml::source::Source;
 
 use super::identity::clusters::Origin;
 use super::identity::{Identity, Standing};
-use super::raft_node::{complete_view, never_leads};
+use super::raft_node::never_leads;
 use super::record::{Entry, Parameters, Record};
 
 const UNKNOWN: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::UNSPECIFIED); 2];
@@ -38,6 +38,8 @@ pub struct Site {
     pub(super) origins: BTreeMap<String, Origin>,
     /// The nodes whose commands keep them from standing for election.
     pub(super) never_leading: RefCell<BTreeSet<String>>,
+    /// The nodes that the record on the hosts does not know. Empty if there is no record.
+    pub(super) unrecorded: BTreeSet<String>,
     pub(super) identities: RefCell<Vec<Identity>>,
     pub(super) record: RefCell<Record>,
     /// False while the record of a host differs from `record`.
@@ -63,17 +65,23 @@ impl Recipe {
         let mut system =
             ordeal_system::compile(&self.source, &parameters, nodes).map_err(UsageError::wrap)?;
         check_parameters(&system.definition, &parameters).map_err(|(_, why)| UsageError(why))?;
-        // Version 0.2 recorded the shipped system files without `health`.
-        if system.definition.health.is_none()
+        // Earlier releases recorded the shipped system files without `health`, or without `health.stored`.
+        if system
+            .definition
+            .health
+            .iter()
+            .all(|health| health.stored.is_none())
             && let Ok(present) =
                 ordeal_system::find(&system.definition.name, std::path::Path::new("/"))
             && ordeal_system::shipped::is_edition_of(&self.source.file, &present.file)
             && present.text != self.source.text
             && let Ok(present) = ordeal_system::compile(&present, &parameters, system.nodes.clone())
         {
-            system.definition.health = present.definition.health;
+            match (&mut system.definition.health, present.definition.health) {
+                (Some(own), Some(present)) => own.stored = present.stored,
+                (own, present) => *own = own.take().or(present),
+            }
         }
-        complete_view(&mut system);
         if let (Some(tls), Some(trust)) = (&system.tls, &self.trust) {
             tls.use_cluster(trust);
         }

@@ -7,6 +7,7 @@ use ordeal_control::Control;
 use ordeal_control::cluster::{Cluster, Kind};
 use ordeal_injector::agent::facts::SurveyClusters;
 
+use super::Operator;
 use super::observe::discover;
 use super::plan::{Presence, Snapshot, Wish, plan};
 use super::target::{ClusterChoice, Target};
@@ -31,7 +32,8 @@ async fn partly_listed(
     {
         target.choice = ClusterChoice::OnHost(cluster[0].clone());
         let site = Box::pin(discover(&target, Arc::clone(control), &[])).await?;
-        let seen = Box::pin(target.operator(&site)?.settled_snapshot()).await;
+        let operator = target.operator(&site)?;
+        let seen = Box::pin(Operator::settled(async || operator.proven_snapshot().await)).await;
         let outside = seen
             .nodes(|node, host| host.presence == Presence::Unlisted && seen.may_be_member(node));
         let inside = seen.nodes(|node, host| {

@@ -11,11 +11,9 @@ use ordeal_system::ChangeStep;
 
 use super::daemons::{Verb, log_bytes, log_since};
 use super::job::{DaemonReport, Event, Job};
-use super::plan::Snapshot;
+use super::plan::{Commit, Snapshot};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// A cluster that commits nothing for this long before a step is not watched after it.
-const BASELINE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What must hold after a step.
 #[derive(Clone, Copy, Debug, Default)]
@@ -28,11 +26,10 @@ pub(super) struct Watch {
 
 impl Job<'_> {
     /// True if the cluster commits now. False in a test run, whose faults may stop it at any time.
-    pub(super) async fn commits(&self, now: &Snapshot) -> bool {
-        let voters = now.nodes(|node, _| now.votes(node));
+    pub(super) fn commits(&self, now: &Snapshot) -> bool {
         !self.operator.site.is_test
             && now.is_confirmed()
-            && self.await_commit(&voters, BASELINE_TIMEOUT).await.is_ok()
+            && !matches!(now.commit, Commit::Failed(_))
     }
 
     /// Waits until the cluster commits through one of these nodes. If the system file has no request for that, a
@@ -45,7 +42,7 @@ impl Job<'_> {
             let asking = operator.hosts(nodes).into_iter().map(|host| {
                 Box::pin(async move {
                     let node = operator.node(host);
-                    let committed = operator.probes.commit(node).await.transpose()?;
+                    let committed = operator.commit_through(node).await.transpose()?;
                     // The request reaches only one of several groups.
                     operator.probes.ask_ready(node).await.map(|()| committed)
                 })
@@ -109,6 +106,7 @@ impl Job<'_> {
         watch: Watch,
     ) -> anyhow::Result<()> {
         self.change(step).await?;
+        self.await_proof(step).await?;
         let Some(mut members) = now.members.clone().filter(|_| watch.commits) else {
             return Ok(());
         };
@@ -116,6 +114,28 @@ impl Job<'_> {
         let voters = now.nodes(|node, _| members.voters.contains(node));
         let committed = self.await_commit(&voters, self.commit_timeout()).await;
         committed.with_context(|| format!("the cluster does not work after the step `{step}` (`ordeal cluster health` names a way out)"))
+    }
+
+    /// Our node reports a change as soon as it is in its log. Without `members.view.committed`, only a later commit
+    /// shows that the change holds.
+    async fn await_proof(&self, step: &ChangeStep) -> anyhow::Result<()> {
+        let members = self.operator.system.definition.members.as_ref();
+        let members = members.filter(|members| members.view.committed.is_none());
+        let Some(members) = members.filter(|_| self.operator.is_raft_node) else {
+            return Ok(());
+        };
+        let (within, start) = (members.within.0, Instant::now());
+        loop {
+            let now = self.operator.proven_snapshot().await;
+            if now.commit == Commit::Proven && now.is_confirmed() {
+                return Ok(());
+            }
+            ensure!(
+                start.elapsed() < within,
+                "{step}: timed out after {within:?}: the change has begun, and the next leader may commit or undo it"
+            );
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
     }
 
     /// Restarts a node, and fails unless it works.

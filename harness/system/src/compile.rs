@@ -375,6 +375,7 @@ impl Check<'_> {
         for (name, probe) in [
             ("alarms", health.alarms),
             ("commit", health.commit),
+            ("stored", health.stored),
             ("state", health.state),
         ] {
             if let Some(probe) = probe {

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::Operator;
 use super::identity::clusters::Origin;
-use super::plan::Snapshot;
+use super::plan::{Commit, Snapshot};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -61,6 +61,8 @@ impl Health {
             health.report(Critical, "there is no leader".into());
         } else if leader.is_some_and(|it| now.unwritable.contains_key(it)) {
             health.report(Critical, "the leader cannot write".into());
+        } else if let Commit::Failed(why) = &seen.commit {
+            health.report(Critical, format!("writes fail: {why}"));
         } else if weakest.voters != now.voters {
             health.report(
                 Degraded,
@@ -94,9 +96,10 @@ impl Health {
             .any(|(node, host)| host.has_moved && now.contains(node));
         let weaknesses =
             now.wiped.len() + now.unready.len() + now.unwritable.len() + now.cut_links.len();
+        let is_unsettled = !now.stalled.is_empty() || now.is_uncommitted;
         if now.foreign_nodes.iter().any(is_split) {
             health.state = Critical;
-        } else if has_moved || weaknesses > 0 {
+        } else if has_moved || is_unsettled || weaknesses > 0 {
             health.state = health.state.max(Degraded);
         }
         health
@@ -165,7 +168,19 @@ impl Operator<'_> {
             Some(_) => "the request for them failed",
             None => "the system file has no `health.alarms`",
         };
+        let writes = if !seen.system.proves_commits {
+            seen.system.why_unproven()
+        } else if self.proves_storage() {
+            "no entry was committed, or no member has reported its log".into()
+        } else {
+            "the system file has no `health.stored`".into()
+        };
         let gaps = [
+            (
+                "writes",
+                seen.nodes(|_, host| !host.has_checked_storage),
+                &*writes,
+            ),
             (
                 "disks",
                 seen.nodes(|_, host| !host.presence.has_ssh()),

@@ -120,6 +120,7 @@ pub(crate) async fn discover(
         clusters: clusters::operated(&listed),
         origins: clusters::origins(&listed),
         never_leading: never_leading.into(),
+        unrecorded: unrecorded(&found),
         identities: found.nodes.into(),
         record: record.into(),
         is_saved: is_saved.into(),
@@ -128,6 +129,17 @@ pub(crate) async fn discover(
         system,
         recipe,
     })
+}
+
+fn unrecorded(found: &Identified) -> BTreeSet<String> {
+    let lacks = |id| {
+        found
+            .record
+            .as_ref()
+            .is_some_and(|record| record.entry(id).is_none())
+    };
+    let nodes = found.nodes.iter().filter(|node| lacks(node.entry.id));
+    nodes.map(|node| node.host.clone()).collect()
 }
 
 /// The name of the system that the command is about, and the user's own file for it.

@@ -5,6 +5,7 @@ mod commands;
 mod discovery;
 mod evidence;
 mod facts;
+mod proof;
 mod state;
 mod survey;
 

@@ -12,7 +12,7 @@ use super::evidence::HostEvidence;
 use crate::Operator;
 use crate::identity::Standing;
 use crate::identity::clusters::Origin;
-use crate::plan::{Abilities, HostState, Presence, Snapshot};
+use crate::plan::{Abilities, Commit, HostState, Presence, Snapshot};
 use crate::raft_node::Installation;
 use crate::survivors::Survivors;
 
@@ -40,11 +40,11 @@ impl Operator<'_> {
         seen
     }
 
-    /// Like [`snapshot`](Self::snapshot), but waits for the end of an election.
-    pub(crate) async fn settled_snapshot(&self) -> Snapshot {
+    /// Takes snapshots until an election has ended.
+    pub(crate) async fn settled(take: impl AsyncFn() -> Snapshot) -> Snapshot {
         let start = Instant::now();
         loop {
-            let seen = self.snapshot().await;
+            let seen = take().await;
             if !seen.has_quorum() || seen.is_confirmed() || start.elapsed() > ELECTION_GRACE {
                 return seen;
             }
@@ -162,6 +162,7 @@ impl Operator<'_> {
             other_groups: seen.other_groups,
             leader: seen.leader,
             lags: seen.lags,
+            commit: Commit::Unproven,
             disks: None,
         }
     }
@@ -258,6 +259,7 @@ impl Operator<'_> {
             was_wiped: self.site.record.borrow().is_wiped,
             is_auxiliary: !node.roles.is_empty() && !has_member_roles,
             may_be_member: identity.entry.is_member,
+            is_unrecorded: self.site.unrecorded.contains(name),
             pending: identity.entry.pending,
             ..HostState::default()
         }

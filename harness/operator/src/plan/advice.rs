@@ -34,6 +34,21 @@ pub(super) fn for_emptied(node: &str) -> String {
     )
 }
 
+pub(super) fn for_stalled(node: &str) -> String {
+    format!(
+        "{node} responds but has not stored a new entry: its disk may hang, or it is cut off or far behind; run \
+         `ordeal cluster logs {node}`"
+    )
+}
+
+pub(super) fn for_set_aside(now: &Snapshot, nodes: &[String]) -> String {
+    format!(
+        "the data of {} is set aside, not deleted: nothing can prove that the removal is committed, because {}",
+        nodes.join(", "),
+        now.system.why_unproven()
+    )
+}
+
 /// Advice for each unhealthy member.
 fn for_members(now: &Configuration) -> Vec<String> {
     let wiped = now.wiped.iter().map(|node| {
@@ -70,6 +85,7 @@ fn for_members(now: &Configuration) -> Vec<String> {
     });
     wiped
         .chain(unwritable)
+        .chain(now.stalled.iter().map(|node| for_stalled(node)))
         .chain(links)
         .chain(unready)
         .collect()
@@ -127,7 +143,14 @@ impl Snapshot {
         advice.extend(foreign.iter().map(|node| self.about_foreign(node)));
         let members = self.nodes(|node, host| self.may_be_member(node) && !host.is_foreign);
         advice.extend(members.iter().filter_map(|node| self.way_back_for(node)));
-        if self.system.has_members && !self.has_quorum() {
+        let awaited = self.nodes(|node, _| self.awaits_deployment(node));
+        if !awaited.is_empty() {
+            advice.push(format!(
+                "{} was added but never deployed, and the change is not committed; run {}",
+                awaited.join(", "),
+                command_line("deploy --join", &awaited, false)
+            ));
+        } else if self.system.has_members && !self.has_quorum() {
             advice.extend(self.way_to_quorum().or_else(|| self.way_after_moves()));
         }
         advice
@@ -189,6 +212,9 @@ impl Snapshot {
 
     /// The commands that give a node a vote after it was deployed with `--join`.
     pub(crate) fn commands_to_join(&self, node: &str) -> Vec<String> {
+        if self.awaits_deployment(node) {
+            return vec!["ordeal cluster health".into()];
+        }
         let is_voter = self.members.iter().any(|now| now.voters.contains(node));
         let verbs: &[&str] = match (is_voter, self.system.notices_wipes) {
             (false, _) => &["add"],

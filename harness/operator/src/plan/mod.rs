@@ -20,6 +20,7 @@ use ordeal_system::{Change, Configuration};
 
 pub use self::advice::{command_line, not_deployed};
 pub use self::request::Request;
+pub(crate) use self::snapshot::Commit;
 pub use self::snapshot::{Abilities, HostState, Presence, Snapshot};
 use self::step::{Hazard, Risk};
 pub use self::step::{Refusal, Renewal, Step, Wish};
@@ -31,6 +32,7 @@ pub struct Plan {
     pub steps: Vec<Planned>,
     pub(crate) warnings: Vec<String>,
     risks: Vec<Risk>,
+    changes_members: bool,
 }
 
 #[derive(Debug)]
@@ -52,6 +54,7 @@ pub fn plan(seen: &Snapshot, wish: &Wish) -> Result<Plan, Refusal> {
         steps: Vec::new(),
         warnings: Vec::new(),
         risks: Vec::new(),
+        changes_members: wish.changes_members(),
     };
     let route = route::steps(seen, wish, &mut plan.warnings)?;
     let mut now = seen.clone();
@@ -150,7 +153,7 @@ impl Plan {
         for Planned { step, .. } in self.steps.iter().filter(|_| wish.changes_members()) {
             all.extend(step.joiner().map(|node| (node, Pending::Joining)));
             all.extend(step.leaver().map(|node| (node, Pending::Leaving)));
-            if let Step::Wipe(nodes) = step {
+            if let Step::Wipe(nodes) | Step::SetAside(nodes) = step {
                 all.extend(nodes.iter().map(|node| (node, Pending::Retiring)));
             }
         }
@@ -173,6 +176,7 @@ impl Plan {
             taken: 0,
             has_handed_over: false,
             shown: self.risks.clone(),
+            changes_members: self.changes_members,
         }
     }
 }
@@ -187,6 +191,7 @@ pub struct Course {
     /// The hazards that the plan has found for each step.
     expected: Vec<Vec<Hazard>>,
     shown: Vec<Risk>,
+    changes_members: bool,
 }
 
 impl Course {
@@ -202,6 +207,15 @@ impl Course {
     pub fn next(&self, now: &Snapshot) -> Result<Step, String> {
         let step = &self.remaining()[0];
         let judged = rules::judge(now, step).map_err(|refusal| refusal.to_string())?;
+        // `--force` may give up the quorum, but then the retired nodes may be needed to get it back.
+        if let (Step::Wipe(nodes) | Step::SetAside(nodes), true) = (step, self.changes_members)
+            && !now.confirms_removal(nodes)
+        {
+            return Err(format!(
+                "no later commit proves the removal of {}, so the data stays",
+                nodes.join(", ")
+            ));
+        }
         let mut risks = judged.risks.into_iter();
         let is_accepted =
             |risk: &Risk| self.expected[self.taken].contains(&risk.0) || self.shown.contains(risk);

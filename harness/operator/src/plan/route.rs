@@ -41,6 +41,9 @@ pub(super) fn steps(
         Wish::Wipe(nodes) if nodes.is_empty() => {
             Step::Wipe(some(now, listed(now.started(), warnings))?)
         }
+        Wish::Wipe(nodes) if nodes.iter().all(|node| now.is_obsolete(node)) => {
+            retirement(now, nodes)
+        }
         Wish::Wipe(nodes) => Step::Wipe(nodes),
         Wish::Deploy { mut nodes, join } => {
             if nodes.is_empty() {
@@ -92,6 +95,15 @@ pub(super) fn steps(
         }
     };
     Ok(vec![step])
+}
+
+/// The step that takes the data of former members away.
+fn retirement(now: &Snapshot, nodes: Vec<String>) -> Step {
+    if now.system.proves_commits {
+        Step::Wipe(nodes)
+    } else {
+        Step::SetAside(nodes)
+    }
 }
 
 /// The named nodes, or else the members.
@@ -260,7 +272,7 @@ fn change(now: &Snapshot, request: &Request) -> Result<Vec<Step>, Refusal> {
     }
     way.steps.extend(
         old.filter(|_| request.retire)
-            .map(|old| Step::Wipe(vec![old])),
+            .map(|old| retirement(now, vec![old])),
     );
     Ok(way.steps)
 }
@@ -296,7 +308,7 @@ fn voters(now: &Snapshot, wanted: Vec<String>, retire: bool) -> Result<Vec<Step>
     joining.retain(|node| !members.voters.contains(node));
     way.exchange(joining, leaving);
     way.steps
-        .extend((!retiring.is_empty()).then_some(Step::Wipe(retiring)));
+        .extend((!retiring.is_empty()).then(|| retirement(now, retiring)));
     if way.steps.is_empty() && !now.is_confirmed() {
         let why = format!("no leader confirms the members: {}", members.summary());
         return Err(Refusal::Impossible(why));

@@ -4,7 +4,7 @@ use std::slice;
 
 use ordeal_system::{Change, ChangeStep, Configuration};
 
-use super::snapshot::{Presence, Snapshot};
+use super::snapshot::{Commit, Presence, Snapshot};
 use super::step::{Hazard, Refusal, Risk, Step};
 use super::{advice, disaster};
 use crate::daemons::Verb;
@@ -27,7 +27,11 @@ pub(super) fn judge<'a>(now: &'a Snapshot, step: &Step) -> Result<Judged<'a>, Re
     match step {
         Step::Control(verb, nodes) => it.control(*verb, nodes)?,
         Step::Restart(_, node) => it.restart(node)?,
-        Step::Wipe(nodes) => it.wipe(nodes)?,
+        Step::Wipe(nodes) => it.wipe(nodes, "deleted", now.commit == Commit::Proven)?,
+        Step::SetAside(nodes) => {
+            it.warnings.push(advice::for_set_aside(now, nodes));
+            it.wipe(nodes, "set aside", true)?;
+        }
         Step::Found(nodes) => it.found(nodes)?,
         Step::FoundAgain(nodes) => it.found_again(nodes)?,
         Step::Provide(_, nodes) => {
@@ -71,6 +75,10 @@ pub(super) fn judge<'a>(now: &'a Snapshot, step: &Step) -> Result<Judged<'a>, Re
             it.risks = disaster::recover(now, node, others)?;
             it.becomes_cluster(slice::from_ref(node));
         }
+    }
+    // The next snapshot has to prove it.
+    if now.system.proves_commits && (now.is_confirmed() || !now.has_quorum()) {
+        it.after.commit = Commit::Proven;
     }
     // A majority that has just lost its leader, or has just formed, elects one, who commits the members.
     if (now.is_confirmed() || !now.has_quorum()) && !it.after.is_confirmed() {
@@ -165,7 +173,12 @@ impl Judged<'_> {
         }
         let left = members.without(down.iter().map(String::as_str));
         self.needs_majorities(&left, &now.other_groups);
-        if !now.is_confirmed() {
+        if let (Commit::Failed(why), false) = (&now.commit, now.is_confirmed()) {
+            self.risk(
+                Hazard::Quorum,
+                format!("the cluster commits nothing: {why}"),
+            );
+        } else if !now.is_confirmed() {
             self.risk(
                 Hazard::Quorum,
                 "no leader confirms the members, so the quorum may be lost",
@@ -359,22 +372,15 @@ impl Judged<'_> {
         }
     }
 
-    /// True if a working cluster says that it does not need a node's data.
-    fn is_obsolete(&self, node: &str) -> bool {
-        let (now, host) = (self.now, self.now.host(node));
-        let is_own = !host.is_foreign || host.origin == Origin::Removed;
-        now.is_confirmed() && !now.is_member(node) && is_own && !host.is_auxiliary
-    }
-
-    fn wipe(&mut self, nodes: &[String]) -> Result<(), Refusal> {
+    /// Empties data folders. Without `is_safe`, even the data of a former member may still be needed.
+    fn wipe(&mut self, nodes: &[String], fate: &str, is_safe: bool) -> Result<(), Refusal> {
+        let now = self.now;
         nodes
             .iter()
-            .try_for_each(|node| require_daemon(self.now, node))?;
-        if !nodes.iter().all(|node| self.is_obsolete(node)) {
-            self.risk(
-                Hazard::Data,
-                format!("all data on {} will be deleted", nodes.join(", ")),
-            );
+            .try_for_each(|node| require_daemon(now, node))?;
+        if !is_safe || !nodes.iter().all(|node| now.is_obsolete(node)) {
+            let text = format!("all data on {} will be {fate}", nodes.join(", "));
+            self.risk(Hazard::Data, text);
             self.needs_quorum(nodes);
         }
         for node in nodes {
@@ -391,7 +397,7 @@ impl Judged<'_> {
             .iter()
             .cloned()
             .partition(|node| now.host(node).presence.is_up());
-        with_data.retain(|node| now.host(node).has_data && !(join && self.is_obsolete(node)));
+        with_data.retain(|node| now.host(node).has_data && !(join && now.is_obsolete(node)));
         let fate = if join { "set aside" } else { "deleted" };
         if !with_data.is_empty() {
             self.risk(
@@ -455,7 +461,9 @@ impl Judged<'_> {
     fn install(&mut self, nodes: &[String]) -> Result<(), Refusal> {
         self.displaces(nodes, true)?;
         // Only a working cluster knows which ids are free.
-        self.needs_quorum(nodes);
+        if !nodes.iter().all(|node| self.now.awaits_deployment(node)) {
+            self.needs_quorum(nodes);
+        }
         let waits = self.now.system.starts_when_added;
         // Only the record on its hosts has the ids of nodes that have not joined.
         if let Some(members) = self.now.members.as_ref().filter(|_| !waits) {
@@ -537,7 +545,12 @@ impl Judged<'_> {
         }
         match change {
             Change::Add | Change::AddLearner => self.adds(change, target)?,
-            Change::Promote | Change::Replace | Change::Readmit => self.needs_answer(target),
+            Change::Promote | Change::Replace | Change::Readmit => {
+                self.needs_answer(target);
+                if after.stalled.contains(target) {
+                    self.risk(Hazard::Silent, advice::for_stalled(target));
+                }
+            }
             Change::Transfer => self.after.leader = Some(target.clone()),
             Change::Demote | Change::Remove => {}
         }

@@ -1,10 +1,12 @@
 //! What was observed of a cluster at one moment. Nodes have the names of their hosts.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use ordeal_system::{Change, Configuration, Definition, System};
 
 use crate::identity::clusters::Origin;
+use crate::raft_node::is_raft_node;
 use crate::record::Pending;
 use crate::survivors::Survivors;
 
@@ -18,8 +20,19 @@ pub struct Snapshot {
     pub(crate) other_groups: Vec<Configuration>,
     pub leader: Option<String>,
     pub lags: BTreeMap<String, u64>,
+    pub(crate) commit: Commit,
     /// The logs on the disks of `raft-node`. They are only read if the quorum is lost.
     pub(crate) disks: Option<Survivors>,
+}
+
+/// The fate of the harmless entries that were sent after the members had been read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Commit {
+    /// None were sent.
+    Unproven,
+    Failed(String),
+    /// Every group has committed one.
+    Proven,
 }
 
 /// What the planner must know of a system.
@@ -33,6 +46,8 @@ pub struct Abilities {
     pub has_members: bool,
     pub has_leader: bool,
     pub(crate) keeps_data: bool,
+    /// True if Ordeal can commit an entry in each group.
+    pub(crate) proves_commits: bool,
     /// True if a voter without its data gives up its vote.
     pub(crate) notices_wipes: bool,
     /// True if nodes without data never found a cluster by themselves.
@@ -45,13 +60,14 @@ pub struct Abilities {
 }
 
 impl Abilities {
-    pub fn of(system: &System) -> Self {
+    pub fn of(system: &Arc<System>) -> Self {
         use Change::{Add, AddLearner, Demote, Promote, Readmit, Remove, Replace, Transfer};
         let Definition {
             name,
             members,
             leader,
             data,
+            health,
             ..
         } = &system.definition;
         let members = members.as_ref();
@@ -59,8 +75,14 @@ impl Abilities {
             Add, AddLearner, Promote, Demote, Remove, Replace, Transfer, Readmit,
         ];
         changes.retain(|change| members.is_some_and(|it| it.can(*change)));
+        // The request in a system file reaches only one group.
+        let has_request = health
+            .as_ref()
+            .is_some_and(|health| health.commit.is_some())
+            && !system.parameters.contains_key("group");
         Self {
             name: name.clone(),
+            proves_commits: has_request || is_raft_node(system),
             has_members: members.is_some(),
             has_leader: leader.is_some(),
             keeps_data: !data.is_empty(),
@@ -72,6 +94,14 @@ impl Abilities {
             learners_max: members.and_then(|it| it.learners_max),
             changes,
         }
+    }
+
+    /// The reason why [`proves_commits`](Self::proves_commits) is false.
+    pub(crate) fn why_unproven(&self) -> String {
+        format!(
+            "the system file of `{}` has no `health.commit` that reaches all its data",
+            self.name
+        )
     }
 
     pub(super) fn can(&self, change: Change) -> bool {
@@ -131,6 +161,9 @@ pub struct HostState {
     pub(crate) repeats_numbers: bool,
     pub(crate) has_checked_links: bool,
     pub(crate) has_checked_alarms: bool,
+    pub(crate) has_checked_storage: bool,
+    /// True if the hosts have a record, and it has never had this node.
+    pub(crate) is_unrecorded: bool,
     /// Whether it stands for election with the parameters that the command sets, if it sets any.
     pub(crate) may_lead_when_configured: Option<bool>,
     /// True if it has other roles than the members, and never becomes one.
@@ -219,11 +252,37 @@ impl Snapshot {
     /// The members, and how many more failures all groups survive.
     pub fn summary(&self) -> Option<String> {
         let (first, weakest) = (self.members.as_ref()?, self.weakest_group()?);
-        Some(if weakest.voters == first.voters {
+        let summary = if weakest.has_quorum() && matches!(self.commit, Commit::Failed(_)) {
+            format!("{first}; {}, takes no writes", weakest.votes())
+        } else if weakest.voters == first.voters {
             first.summary()
         } else {
             format!("{first}; the weakest group has the {}", weakest.summary())
+        };
+        Some(if first.is_uncommitted {
+            format!("{summary}; these members are not known to be committed")
+        } else {
+            summary
         })
+    }
+
+    /// True for a member that was added by a change which is not known to be committed.
+    pub fn is_uncommitted(&self, node: &str) -> bool {
+        let host = self.host(node);
+        let is_new = host.is_unrecorded || host.pending == Some(Pending::Joining);
+        is_new
+            && self
+                .members
+                .iter()
+                .any(|now| now.is_uncommitted && now.contains(node))
+    }
+
+    /// True for a voter that was added before it was deployed. It has no votes to forget, and the change may need it
+    /// for its quorum.
+    pub(crate) fn awaits_deployment(&self, node: &str) -> bool {
+        let host = self.host(node);
+        let is_blank = host.is_unrecorded && host.presence == Presence::Absent && !host.has_data;
+        is_blank && self.system.notices_wipes && self.is_uncommitted(node)
     }
 
     /// True if a new cluster on these hosts leaves this one without the data of a majority.
@@ -237,21 +296,31 @@ impl Snapshot {
 
     /// True if the members are current: they are committed, a majority works, and its leader has answered.
     pub(crate) fn is_confirmed(&self) -> bool {
-        // A leader with a full disk can still hand its leadership over.
-        let is_full = |node| {
-            self.members
-                .iter()
-                .any(|now| now.unwritable.contains_key(node))
-        };
-        let has_leader = self.leader.as_ref().is_some_and(|leader| {
-            let host = self.host(leader);
-            self.votes(leader) || host.is_auxiliary || host.responds && is_full(leader)
+        // A leader with a full disk commits nothing, but can still hand its leadership over.
+        let is_full = self.leader.as_ref().is_some_and(|leader| {
+            self.host(leader).responds && self.members.iter().any(|now| now.cannot_write(leader))
         });
+        let leads = |leader: &String| self.votes(leader) || self.host(leader).is_auxiliary;
+        let works = !self.system.has_leader || self.leader.iter().any(leads);
+        let has_failed = matches!(self.commit, Commit::Failed(_));
         let is_changing = self
             .members
             .as_ref()
             .is_some_and(|now| now.changing || now.is_uncommitted);
-        self.has_quorum() && !is_changing && (has_leader || !self.system.has_leader)
+        self.has_quorum() && !is_changing && (works && !has_failed || is_full)
+    }
+
+    /// True if a working cluster says that it does not need a node's data. Deleting that also needs a [`Commit`].
+    pub(super) fn is_obsolete(&self, node: &str) -> bool {
+        let host = self.host(node);
+        let is_own = !host.is_foreign || host.origin == Origin::Removed;
+        self.is_confirmed() && !self.is_member(node) && is_own && !host.is_auxiliary
+    }
+
+    /// True if a working cluster lacks these nodes, and has committed an entry since, as far as the system can show it.
+    pub(super) fn confirms_removal(&self, nodes: &[String]) -> bool {
+        let is_proven = self.commit == Commit::Proven || !self.system.proves_commits;
+        is_proven && self.is_confirmed() && !nodes.iter().any(|node| self.is_member(node))
     }
 
     /// True if a node has certainly lost its data, or never had any.

@@ -62,6 +62,8 @@ pub enum Step {
     /// Ends when the node is ready again.
     Restart(Renewal, String),
     Wipe(Vec<String>),
+    /// Takes the place of `Wipe` for former members, if no commit can prove their removal.
+    SetAside(Vec<String>),
     /// Creates a new cluster.
     Found(Vec<String>),
     /// Creates a new cluster on stopped members that have no data.
@@ -141,7 +143,9 @@ impl Step {
     /// The nodes whose data is set aside.
     pub fn sets_aside(&self) -> Vec<String> {
         match self {
-            Self::Install(nodes) | Self::Recover { others: nodes, .. } => nodes.clone(),
+            Self::Install(nodes) | Self::SetAside(nodes) | Self::Recover { others: nodes, .. } => {
+                nodes.clone()
+            }
             Self::Restore { node, others, .. } => {
                 [node].into_iter().chain(others).cloned().collect()
             }
@@ -158,6 +162,7 @@ impl fmt::Display for Step {
             Self::Restart(Renewal::Program(_), node) => write!(f, "upgrade {node}"),
             Self::Restart(Renewal::Parameters(_), node) => write!(f, "configure {node}"),
             Self::Wipe(nodes) => write!(f, "wipe {}", nodes.join(", ")),
+            Self::SetAside(nodes) => write!(f, "retire {}", nodes.join(", ")),
             Self::Provide(_, nodes) => write!(f, "install the program on {}", nodes.join(", ")),
             Self::Found(nodes) | Self::FoundAgain(nodes) => {
                 write!(f, "create a cluster on {}", nodes.join(", "))

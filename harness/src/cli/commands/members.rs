@@ -301,7 +301,9 @@ impl Command<'_> {
         let Some(effects) = effects else {
             return show_plan(self.context, &plan, result, self.options.force);
         };
-        if let Some(Step::Wipe(nodes)) = plan.steps.last().map(|it| &it.step) {
+        if let Some(Step::Wipe(nodes) | Step::SetAside(nodes)) =
+            plan.steps.last().map(|it| &it.step)
+        {
             for node in nodes {
                 let moved = effects.set_aside.iter().filter(|it| it.node == *node);
                 let moved: Vec<String> = moved.map(ToString::to_string).collect();

@@ -238,8 +238,11 @@ pub struct Gauges {
 pub struct HealthDefinition {
     /// Asks a node why it cannot write, as a list of texts. A node with an alarm does not count towards the quorum.
     pub alarms: Option<Probe>,
-    /// Sends a request through the log that changes no data. The answer is true if it was committed.
+    /// Sends a request through the log that changes no data. The answer is true if it was committed. Without it,
+    /// the data of a removed member is set aside instead of deleted.
     pub commit: Option<Probe>,
+    /// Asks a node for the index of the last log entry that it has stored. Only the members that store the entry of `commit` count.
+    pub stored: Option<Probe>,
     /// Like the system's `state`, for `ordeal cluster health`.
     pub state: Option<Probe>,
 }

@@ -55,6 +55,17 @@ impl MembersDefinition {
     }
 }
 
+impl Observation {
+    fn is_near_end(&self, node: &str) -> bool {
+        // In a short log, even a node that has received nothing is close to the end.
+        let lag = self
+            .lags
+            .get(node)
+            .filter(|_| !self.uninformed.contains(node));
+        lag.is_some_and(|lag| *lag <= CAUGHT_UP_LAG_MAX)
+    }
+}
+
 /// Why a system did not accept a change.
 enum Refusal {
     /// Repeating the request is pointless.
@@ -64,10 +75,10 @@ enum Refusal {
 }
 
 impl Members {
-    /// True if a member has the log, according to the leader.
+    /// True if a member has the log, according to the leader. Unlike the operator's proof, this commits nothing,
+    /// so it does not disturb a test.
     pub async fn has_caught_up(&self, node: &str) -> bool {
-        let lag = self.observe().await.lags.remove(node);
-        lag.is_some_and(|lag| lag <= CAUGHT_UP_LAG_MAX)
+        self.observe().await.is_near_end(node)
     }
 
     /// Takes one step of a change and waits until it has taken effect.
@@ -109,15 +120,13 @@ impl Members {
         }
         let deadline = Instant::now() + within;
         loop {
-            let mut now = self.observe().await;
-            let lag = now.lags.remove(node);
-            // In a short log, even a node that has received nothing is close to the end.
-            let has_nothing = now.uninformed.contains(node);
+            let now = self.observe().await;
+            let lag = now.lags.get(node).copied();
             if let Some(lag) = lag {
                 progress(lag);
-                if lag <= CAUGHT_UP_LAG_MAX && !has_nothing {
-                    return Ok(());
-                }
+            }
+            if now.is_near_end(node) {
+                return Ok(());
             }
             if Instant::now() >= deadline {
                 let lag = lag.map_or("an unknown number of".into(), |lag| lag.to_string());

@@ -121,8 +121,10 @@ pub struct Configuration {
     /// Voters that respond but cannot serve clients, for example because they are cut off from the
     /// others. Only the commands of operators look for them.
     pub unready: BTreeSet<String>,
-    /// Members that cannot write, each with the reason. Like the next two, only operators look for them.
+    /// Members that cannot write, each with the reason. Like the next three, only operators look for them.
     pub unwritable: BTreeMap<String, String>,
+    /// Members that respond, but have not stored an entry that was just sent to them.
+    pub stalled: BTreeSet<String>,
     /// Pairs of members, of which the first cannot connect to the second.
     pub cut_links: BTreeSet<(String, String)>,
     /// Nodes that do not stand for election.
@@ -209,6 +211,7 @@ impl Configuration {
             ChangeStep::CatchUp(node) => {
                 // The next step is only taken if the node responds and has the log.
                 self.reachable.insert(node.clone());
+                self.stalled.remove(node);
                 return Ok(());
             }
             ChangeStep::Request {
@@ -259,7 +262,7 @@ impl Configuration {
             Change::Transfer if !self.reachable.contains(target) => {
                 return refuse("is unreachable");
             }
-            Change::Transfer if self.unwritable.contains_key(target) => {
+            Change::Transfer if self.cannot_write(target) => {
                 return refuse("cannot write");
             }
             Change::Transfer if self.unready.contains(target) => return refuse("is not ready"),

@@ -55,6 +55,25 @@ impl Members {
         members.map(|member| member.to_string()).collect()
     }
 
+    /// The members of the first group, and of those among `groups` that differ, according to some nodes alone.
+    pub async fn according_to(
+        &self,
+        asked: &[&Node],
+        leader: Option<&str>,
+        groups: usize,
+    ) -> Vec<Configuration> {
+        let reports = join_all(asked.iter().map(|node| self.report(node))).await;
+        let reports = asked.iter().zip(reports);
+        // Some systems tell their learners nothing.
+        let reports = reports.filter_map(|(node, report)| Some((node.name.as_str(), report.ok()?)));
+        let reports = reports.collect();
+        let Some(first) = self.latest(&reports, leader) else {
+            return Vec::new();
+        };
+        let others = self.other_groups(&reports, &first, groups);
+        [vec![first], others].concat()
+    }
+
     /// The name under which a member is counted.
     pub(super) fn name_of(&self, member: &Value) -> Option<String> {
         match self.system.find_node(member) {

@@ -15,7 +15,12 @@ impl Configuration {
             && self.reachable.contains(node)
             && !self.wiped.contains(node)
             && !self.unready.contains(node)
-            && !self.unwritable.contains_key(node)
+            && !self.cannot_write(node)
+    }
+
+    /// True for a member with a full or hanging disk, or with an alarm.
+    pub fn cannot_write(&self, node: &str) -> bool {
+        self.unwritable.contains_key(node) || self.stalled.contains(node)
     }
 
     fn available(&self) -> Vec<&str> {
@@ -71,12 +76,10 @@ impl Configuration {
             .count()
     }
 
-    /// True if full disks or alarms keep a majority that responds from writing.
+    /// True if disks or alarms keep a majority that responds from writing.
     pub fn is_read_only(&self) -> bool {
         let voters = self.voters.intersection(&self.reachable);
-        let blocked = voters
-            .filter(|voter| self.unwritable.contains_key(*voter))
-            .count();
+        let blocked = voters.filter(|voter| self.cannot_write(voter)).count();
         let available = self.available().len();
         (available + 1..=available + blocked).contains(&quorum(self.voters.len()))
     }
@@ -85,7 +88,7 @@ impl Configuration {
     pub fn votes(&self) -> String {
         let available = self.available();
         let (count, all) = (available.len(), self.voters.len());
-        let what = if !self.unwritable.is_empty() {
+        let what = if !self.unwritable.is_empty() || !self.stalled.is_disjoint(&self.voters) {
             "able to write"
         } else if !self.unready.is_empty() {
             "ready"

@@ -36,6 +36,15 @@ impl Probes {
         })
     }
 
+    /// The index of the last entry that a node has stored.
+    pub async fn stored(&self, node: &Node) -> Option<Result<u64, String>> {
+        let probe = self.system.definition.health.as_ref()?.stored.as_ref()?;
+        let answer = self.ask_within(probe, node, TIMEOUT).await;
+        Some(answer.and_then(|answer| {
+            u64::try_from(answer.clone()).map_err(|_| format!("expected an index, not {answer:?}"))
+        }))
+    }
+
     /// A node's position in the log, and a hash of its data there.
     pub async fn replica_hash(&self, node: &Node) -> Option<Result<(String, String), String>> {
         let probe = self.system.definition.health.as_ref()?.state.as_ref()?;

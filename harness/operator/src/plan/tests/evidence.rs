@@ -2,7 +2,7 @@
 
 use ordeal_system::Configuration;
 
-use super::super::{HostState, Presence, Renewal, Snapshot, Wish, plan};
+use super::super::{Commit, HostState, Presence, Renewal, Snapshot, Wish, plan};
 use super::abilities;
 use crate::daemons::Verb;
 use crate::health::Health;
@@ -36,6 +36,7 @@ fn cluster(change: impl FnOnce(&mut Configuration)) -> Snapshot {
         other_groups: Vec::new(),
         leader: Some("n1".into()),
         lags: [].into(),
+        commit: Commit::Proven,
         disks: None,
     }
 }
@@ -79,6 +80,11 @@ fn a_weakness_is_named_and_protects_the_nodes_that_make_up_for_it() {
             "n2 n3",
             "too few voters may lead",
         ),
+        (
+            cluster(|it| it.stalled = names("n3")),
+            "n3",
+            "n3 responds but has not stored a new entry",
+        ),
         (groups, "n3", "one group has only the voters n1 n2"),
     ] {
         let health = Health::of_members(&seen);
@@ -113,6 +119,111 @@ fn the_data_of_a_removed_node_is_only_obsolete_once_its_removal_is_committed() {
     };
     assert_eq!(wipe(false), "");
     assert!(wipe(true).contains("all data on n3 will be deleted"));
+}
+
+#[test]
+fn nothing_is_deleted_without_a_commit() {
+    let wipe = Wish::Wipe(names("n3"));
+    for commit in [Commit::Unproven, Commit::Failed("timeout".into())] {
+        let seen = Snapshot {
+            commit,
+            ..cluster(|it| it.voters = names("n1 n2"))
+        };
+        assert!(objections(&seen, &wipe).contains("all data on n3 will be deleted"));
+    }
+    let retire = Wish::Voters {
+        nodes: names("n1 n2"),
+        retire: true,
+    };
+    for (system, is_deleted) in [
+        ("raft-node", true),
+        ("etcd", true),
+        ("hashicorp-raft", false),
+    ] {
+        for (wish, voters) in [(&wipe, "n1 n2"), (&retire, "n1 n2 n3")] {
+            let seen = Snapshot {
+                system: abilities(system),
+                ..cluster(|it| it.voters = names(voters))
+            };
+            let plan = plan(&seen, wish).unwrap();
+            let last = plan.steps.last().unwrap();
+            assert_eq!(plan.objections(), [""; 0], "{system}");
+            assert_eq!(last.deletes == ["n3"], is_deleted, "{system}");
+            assert_eq!(last.sets_aside == ["n3"], !is_deleted, "{system}");
+            assert_eq!(
+                plan.warnings.concat().contains("`health.commit`"),
+                !is_deleted
+            );
+        }
+    }
+}
+
+#[test]
+fn force_does_not_retire_a_node_whose_removal_is_unproven() {
+    let retire = Wish::Voters {
+        nodes: names("n1 n2"),
+        retire: true,
+    };
+    let forced = plan(&cluster(|it| it.stalled = names("n2")), &retire).unwrap();
+    assert!(forced.objections().concat().contains("all data on n3"));
+    let mut course = forced.course();
+    course.advance(&forced.steps[0].step);
+    let mut after = cluster(|it| it.voters = names("n1 n2"));
+    assert_eq!(course.next(&after).unwrap().to_string(), "wipe n3");
+    after.commit = Commit::Failed("timeout".into());
+    assert!(course.next(&after).unwrap_err().ends_with("the data stays"));
+}
+
+#[test]
+fn a_cluster_that_answers_but_commits_nothing_is_critical_and_is_not_changed() {
+    let failed = Snapshot {
+        commit: Commit::Failed("timeout".into()),
+        ..cluster(|_| ())
+    };
+    for seen in [failed, cluster(|it| it.stalled = names("n2 n3"))] {
+        let health = Health::of_members(&seen);
+        assert_eq!(health.state, Critical);
+        assert!(health.problems[0].starts_with("writes fail"));
+        assert!(!seen.summary().unwrap().contains("survives"));
+        assert_ne!(
+            objections(&seen, &Wish::Control(Verb::Stop, names("n2"))),
+            ""
+        );
+    }
+}
+
+#[test]
+fn a_voter_that_was_added_by_hand_is_deployed_without_a_quorum() {
+    let with_n4 = |is_unrecorded| {
+        let mut seen = cluster(|it| {
+            (it.voters, it.reachable) = (names("n1 n2 n3 n4"), names("n1 n2"));
+            it.is_uncommitted = true;
+        });
+        seen.set("n3", Presence::Unreachable);
+        let n4 = HostState {
+            id: 4,
+            presence: Presence::Absent,
+            is_unrecorded,
+            ..HostState::default()
+        };
+        seen.hosts.insert("n4".into(), n4);
+        let join = Wish::Deploy {
+            nodes: names("n4"),
+            join: true,
+        };
+        let is_advised = seen
+            .advice()
+            .concat()
+            .contains("`ordeal cluster deploy --join n4`");
+        [
+            seen.is_uncommitted("n4"),
+            is_advised,
+            objections(&seen, &join).is_empty(),
+        ]
+    };
+    assert_eq!(with_n4(true), [true; 3]);
+    // A host that was reinstalled has forgotten its votes.
+    assert_eq!(with_n4(false), [false; 3]);
 }
 
 #[test]

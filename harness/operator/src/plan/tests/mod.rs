@@ -381,7 +381,11 @@ impl Sequence<'_> {
 fn abilities(system: &str) -> Abilities {
     let source = ordeal_system::find(system, Path::new(".")).unwrap();
     let nodes = vec![Node::new("n1", 1, "192.0.2.1", false)];
-    Abilities::of(&ordeal_system::compile(&source, &[].into(), nodes).unwrap())
+    Abilities::of(
+        &ordeal_system::compile(&source, &[].into(), nodes)
+            .unwrap()
+            .into(),
+    )
 }
 
 #[test]
@@ -468,6 +472,7 @@ fn planned(
         other_groups: Vec::new(),
         leader: Some("n1".into()),
         lags: [("n2".into(), 9)].into(),
+        commit: super::Commit::Proven,
         disks: None,
     };
     for node in ["n1", "n2", "n3", "n4"] {

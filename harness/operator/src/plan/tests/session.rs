@@ -7,7 +7,7 @@ use ordeal_system::{Change, ChangeStep, Configuration};
 use super::world::{MACHINES, Members, World, addresses};
 use crate::daemons::Verb;
 use crate::identity::{Claim, Identity, Listed, Mention, Standing, identify};
-use crate::plan::{HostState, Presence, Snapshot, Step};
+use crate::plan::{Commit, HostState, Presence, Snapshot, Step};
 use crate::record::{Entry, Record, Setup};
 
 /// The names and the machines of an inventory's lines.
@@ -171,6 +171,10 @@ impl Session {
                 .filter(|_| answering().any(is_ready))
                 .map(|at| self.name(world, at)),
             lags: BTreeMap::new(),
+            commit: match world.leader {
+                Some(_) if world.system.proves_commits => Commit::Proven,
+                _ => Commit::Unproven,
+            },
             disks: None,
         }
     }
@@ -199,7 +203,10 @@ impl Session {
         touched: &mut BTreeSet<usize>,
     ) -> Result<Ending, String> {
         let hosts = match step {
-            Step::Control(_, nodes) | Step::Wipe(nodes) | Step::Install(nodes) => nodes.clone(),
+            Step::Control(_, nodes)
+            | Step::Wipe(nodes)
+            | Step::SetAside(nodes)
+            | Step::Install(nodes) => nodes.clone(),
             Step::Restart(_, node) | Step::Launch(node) | Step::Backup { node, .. } => {
                 vec![node.clone()]
             }
@@ -276,7 +283,7 @@ impl Session {
                 }
                 world.start(at);
             }
-            (Step::Wipe(_) | Step::Install(_) | Step::Launch(_), _) => {
+            (Step::Wipe(_) | Step::SetAside(_) | Step::Install(_) | Step::Launch(_), _) => {
                 let machine = &mut world.machines[at];
                 if world.members.contains(at) && machine.writes.is_some() {
                     return Err(format!("the member {name} has lost its data"));

@@ -141,6 +141,7 @@ const UNREACHABLE: &str = "unreachable";
 fn role(node: &str, seen: &Snapshot) -> &'static str {
     match &seen.members {
         _ if seen.host(node).is_foreign => "other cluster",
+        _ if seen.is_uncommitted(node) => "not committed",
         Some(now) if now.contains(node) && !now.reachable.contains(node) => UNREACHABLE,
         Some(now) if now.wiped.contains(node) => "no vote",
         Some(now) if now.unready.contains(node) => "not ready",
@@ -155,7 +156,7 @@ fn role(node: &str, seen: &Snapshot) -> &'static str {
 
 /// Prints the health of the cluster, for scripts. The exit code follows the convention of Nagios.
 pub(super) async fn health(context: &Context, operator: &Operator<'_>) -> anyhow::Result<Exit> {
-    let seen = operator.snapshot().await;
+    let seen = operator.proven_snapshot().await;
     let mut health = operator.health(&seen).await?;
     if seen.system.has_members {
         let may_be_displaced = health.state != HealthState::Healthy;
