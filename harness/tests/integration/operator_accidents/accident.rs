@@ -2,11 +2,26 @@
 
 use super::oracle::{Cluster, HOSTS, KILL};
 use crate::support::load::Api;
-use crate::support::{Run, assert_contains};
+use crate::support::{Run, assert_contains, wait_until};
 
 const EMPTY: &str = "rm -rf /var/lib/ordeal/data/* /var/lib/ordeal/etcd/*";
 /// The data folder of our node is a mount point, and stays.
 const REINSTALL: &str = "rm -rf /var/lib/ordeal /run/ordeal 2>/dev/null || :";
+/// Holds the thread that writes our node's log, as a disk that hangs would. Unlike with a frozen file system, the node
+/// can still be killed.
+const HOLD_LOG: &str = r#"
+import ctypes, glob, os
+SEIZE, INTERRUPT, ALL_THREADS = 0x4206, 0x4207, 0x40000000
+[thread] = [int(it.split("/")[4]) for it in glob.glob("/proc/[0-9]*/task/*/comm")
+            if os.path.exists(it) and open(it).read() == "log-sync\n"]
+for request in SEIZE, INTERRUPT:
+    assert ctypes.CDLL(None).ptrace(request, thread, None, None) == 0
+os.waitpid(thread, ALL_THREADS)
+with open("/run/holder.pid", "w") as file:
+    file.write(str(os.getpid()))
+os.waitpid(thread, ALL_THREADS)
+os.remove("/run/holder.pid")
+"#;
 /// The host that is never a member.
 const OUTSIDER: u8 = HOSTS + 1;
 
@@ -23,6 +38,9 @@ pub(super) enum Accident {
     NewAddress,
     HostOfAnotherCluster,
     FullDisk,
+    HangingDisk,
+    /// The cluster goes back to a backup, while its clients keep their sessions.
+    Restore,
     /// An upgrade to a program that dies some seconds after each start.
     LateCrash,
 }
@@ -41,7 +59,12 @@ impl Accident {
         ];
         // etcd reserves its log in advance, and comes from a package.
         if api == Api::RaftNode {
-            all.extend([Self::FullDisk, Self::LateCrash]);
+            all.extend([
+                Self::FullDisk,
+                Self::HangingDisk,
+                Self::Restore,
+                Self::LateCrash,
+            ]);
         }
         all
     }
@@ -111,6 +134,17 @@ impl Accident {
                 ]);
                 curl.arg("x".repeat(3000)).attempt();
             }
+            Self::HangingDisk => {
+                let script = cluster.hosts.path(&format!("n{victim}"), "/run/hold.py");
+                std::fs::write(script, HOLD_LOG).unwrap();
+                cluster.sh(
+                    victim,
+                    "setsid -f python3 /run/hold.py </dev/null >/run/hold.log 2>&1",
+                );
+                let held = cluster.hosts.path(&format!("n{victim}"), "/run/holder.pid");
+                wait_until("the log is held", || held.exists());
+            }
+            Self::Restore => cluster.go_back_to_backup(),
             Self::LateCrash => {
                 let program = "/var/lib/ordeal/bin/ordeal-node";
                 cluster
@@ -128,6 +162,11 @@ impl Accident {
     pub(super) fn remove_cause(self, cluster: &mut Cluster) {
         if self == Self::HostOfAnotherCluster {
             cluster.sh(OUTSIDER, "pgrep -x -r R,S,D 'ordeal-node|etcd'");
+        }
+        if self == Self::HangingDisk {
+            let release =
+                "[ ! -e /run/holder.pid ] || kill $(cat /run/holder.pid); rm -f /run/holder.pid";
+            cluster.hosts.sh_on_each(release);
         }
         if std::mem::take(&mut cluster.lists_outsider) {
             cluster.sh(OUTSIDER, &format!("{KILL}; {REINSTALL}"));

@@ -130,6 +130,7 @@ fn health_names_each_accident_and_the_first_founder_founds_nothing() {
             "n2 and n3 cannot connect to each other",
         ),
         (Accident::FullDisk, 2, "n2 cannot write"),
+        (Accident::HangingDisk, 2, "n2 responds but has not stored"),
         (Accident::EmptiedDisk, 1, "survives no failure"),
     ] {
         cluster.ordeal("members transfer n1").exits(0);
@@ -165,6 +166,30 @@ fn a_voter_that_missed_its_removal_finds_no_majority_with_a_redeployed_node() {
     cluster.assert_takes_writes();
     cluster.ordeal("members set n1 n2 n3").exits(0);
     cluster.follow_advice();
+}
+
+#[test]
+fn a_voter_that_cannot_store_does_not_count_and_its_peer_is_not_retired() {
+    let Some(mut cluster) = Cluster::new(Api::RaftNode, Origin::Grown) else {
+        return;
+    };
+    cluster.ordeal("members transfer n1").exits(0);
+    Accident::HangingDisk.strike(&mut cluster, 3, 1);
+    cluster
+        .checked_command("members remove n2 --retire")
+        .exits(1);
+    Accident::HangingDisk.strike(&mut cluster, 2, 1);
+    assert_contains(&cluster.health().exits(2).stdout, &["writes fail"]);
+    Accident::HangingDisk.remove_cause(&mut cluster);
+    cluster.follow_advice();
+}
+
+#[test]
+fn a_voter_that_is_restored_refuses_the_old_sessions() {
+    if let Some(mut cluster) = Cluster::new(Api::RaftNode, Origin::Grown) {
+        cluster.go_back_to_backup();
+        cluster.follow_advice();
+    }
 }
 
 #[test]

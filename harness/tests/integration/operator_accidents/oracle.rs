@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
+use serde_json::Value;
 
 use crate::support::load::Api;
 use crate::support::{Hosts, Output, Run, has_root, install, wait_until};
@@ -28,6 +29,9 @@ pub(super) struct Cluster {
     api: Api,
     sent: usize,
     acknowledged: BTreeSet<u64>,
+    /// Every session that our node has issued, and those that clients still use.
+    sessions: BTreeSet<u64>,
+    open_sessions: Vec<u64>,
 }
 
 impl Drop for Cluster {
@@ -53,6 +57,8 @@ impl Cluster {
             api,
             sent: 0,
             acknowledged: BTreeSet::new(),
+            sessions: BTreeSet::new(),
+            open_sessions: Vec::new(),
         };
         let mut deploy = format!("cluster deploy n1 --system {}", cluster.system());
         if api == Api::RaftNode {
@@ -143,6 +149,79 @@ impl Cluster {
         !numbers.is_empty()
     }
 
+    /// Opens a session, and writes a key in each of the latest ones that is not refused.
+    fn write_in_sessions(&mut self) {
+        let (leader, _) = self.api.leader_and_voters(&self.hosts);
+        let send = |path: &str, flags: &[&str]| -> Value {
+            let mut curl = self.hosts.command("curl");
+            curl.args(["-sm5", "--noproxy", "*", &format!("{leader}{path}")]);
+            // Without an answer, the outcome is unknown.
+            serde_json::from_str(&curl.args(flags).attempt().stdout).unwrap_or_default()
+        };
+        if let Some(session) = send("/sessions", &["-XPOST"])["session"].as_u64() {
+            assert!(self.sessions.insert(session), "{session} is issued again");
+            self.open_sessions.insert(0, session);
+            self.open_sessions.truncate(4);
+        }
+        self.open_sessions.retain(|session| {
+            let number = self.sent;
+            self.sent += 1;
+            let headers = [
+                format!("-Hordeal-session:{session}"),
+                format!("-Hordeal-sequence:{}", number + 1),
+            ];
+            let flags = [
+                "-XPUT",
+                "--json",
+                &number.to_string(),
+                &headers[0],
+                &headers[1],
+            ];
+            let answer = send(&format!("/kv/load-{number}"), &flags);
+            self.acknowledged
+                .extend(answer.get("revision").map(|_| number as u64));
+            answer["error"]["code"] != "session_expired"
+        });
+    }
+
+    /// Only the writes after the backup may be lost, and no earlier session may work.
+    pub(super) fn go_back_to_backup(&mut self) {
+        let (voters, saved) = (self.voters(), self.acknowledged.clone());
+        self.ordeal("cluster backup old.tgz --force").exits(0);
+        self.write_in_sessions();
+        self.write_in_sessions();
+        self.hosts.sh_on_each(KILL);
+        self.ordeal("cluster restore old.tgz --force").exits(0);
+        self.acknowledged = saved;
+        let old = self.open_sessions.clone();
+        let names: Vec<String> = voters.iter().map(|voter| format!("n{voter}")).collect();
+        self.ordeal(&format!("members set {}", names.join(" ")))
+            .exits(0);
+        let before = self.acknowledged.len();
+        self.write_in_sessions();
+        assert!(
+            self.acknowledged.len() <= before + 1,
+            "the sessions {old:?} still work"
+        );
+    }
+
+    /// If `health` says "healthy", a write succeeds.
+    pub(super) fn health(&mut self) -> Output {
+        let health = self.ordeal("cluster health");
+        // An election may have begun meanwhile.
+        let takes_writes = |cluster: &mut Self| {
+            (0..5).any(|attempt| {
+                std::thread::sleep(std::time::Duration::from_millis(300 * attempt));
+                cluster.write()
+            })
+        };
+        assert!(
+            health.code != Some(0) || takes_writes(self),
+            "a healthy cluster takes no writes"
+        );
+        health
+    }
+
     #[track_caller]
     pub(super) fn assert_takes_writes(&mut self) {
         wait_until("the cluster takes writes", || self.write());
@@ -164,11 +243,7 @@ impl Cluster {
 
     /// If `health` says that the cluster survives a failure, kills a voter.
     pub(super) fn test_tolerance(&mut self, random: &mut StdRng) {
-        if self
-            .ordeal("cluster health")
-            .stdout
-            .contains("survives 1 failure")
-        {
+        if self.health().stdout.contains("survives 1 failure") {
             let victim = *self.voters().choose(random).expect("a voter");
             println!("n{victim} is killed");
             self.sh(victim, KILL);
@@ -179,7 +254,7 @@ impl Cluster {
     /// Runs the commands that `health` names until it is content. Then no acknowledged key may be missing.
     pub(super) fn follow_advice(&mut self) {
         wait_until("the advice has led to a healthy cluster", || {
-            let health = self.ordeal("cluster health");
+            let health = self.health();
             let mut lines = health.stdout.lines().map(|line| {
                 let commands = line.split('`').filter_map(|it| it.strip_prefix("ordeal "));
                 commands
@@ -196,6 +271,9 @@ impl Cluster {
             health.code == Some(0)
         });
         self.assert_takes_writes();
+        if self.api == Api::RaftNode {
+            self.write_in_sessions();
+        }
         let lost = &self.acknowledged - &self.api.contents(&self.hosts);
         assert!(lost.is_empty(), "acknowledged keys are lost: {lost:?}");
         let voters = self.voters();
