@@ -45,6 +45,7 @@ fn lock_for(step: &Step) -> Option<Use> {
         | Step::Install(_)
         | Step::Launch(_)
         | Step::Relocate(_)
+        | Step::ReplaceSecret(_)
         | Step::Backup { .. }
         | Step::Restore { .. }
         | Step::Recover { .. } => Use::SoleStep,
@@ -59,6 +60,7 @@ impl Job<'_> {
             _ if self.dry_run => None,
             Wish::Control(Verb::Start | Verb::Resume, _) => Some(Use::Start),
             Wish::Wipe(_)
+            | Wish::ReplaceSecret
             | Wish::Deploy { .. }
             | Wish::Backup { .. }
             | Wish::Restore { .. }
@@ -300,6 +302,13 @@ impl Job<'_> {
         match step {
             Step::Restart(renewal, node) => self.check_renewal(renewal, node, seen).await,
             Step::Wipe(nodes) | Step::SetAside(nodes) => self.check_data(nodes, seen).await,
+            Step::Provide(renewal, nodes) => {
+                for node in nodes {
+                    self.check_renewal(renewal, node, seen).await?;
+                }
+                Ok(())
+            }
+            Step::ReplaceSecret(_) => self.secret_file().map(drop),
             Step::Found(nodes) => self.check_founders(nodes).await,
             Step::Install(nodes) => self.check_joiners(nodes, seen).await,
             Step::Relocate(_) => self.check_issuer(),
@@ -336,7 +345,8 @@ impl Job<'_> {
             Step::SetAside(nodes) => self.shelve(nodes, effects).await?,
             Step::Found(nodes) => self.found(nodes, now, effects).await?,
             Step::FoundAgain(nodes) => self.found_again(nodes).await?,
-            Step::Provide(program, nodes) => self.provide(program, nodes).await?,
+            Step::Provide(renewal, nodes) => self.provide(renewal, nodes, now).await?,
+            Step::ReplaceSecret(nodes) => self.replace_secret(nodes, effects).await?,
             Step::Install(nodes) => self.install(nodes, now, effects).await?,
             Step::Launch(node) => self.launch(node).await?,
             Step::Change(step) => self.change_watched(step, now, watch).await?,

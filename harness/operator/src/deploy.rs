@@ -324,6 +324,7 @@ impl Job<'_> {
                     entry.addresses = addresses;
                 }
             });
+            site.note_setup(name);
             site.enlist(name);
             site.save().await?;
             if let Some(members) = &operator.members {

@@ -58,6 +58,9 @@ impl Progress<'_> {
                             words + &setting(name, value)
                         }),
                 };
+                let is_named = self.target.is_named && matches!(renewal, Renewal::Parameters(_));
+                let system = format!(" --system {}", quoted(Path::new(&self.target.name)));
+                let words = if is_named { words + &system } else { words };
                 command_line(&words, &restarted(self.course.remaining()), force)
             }
             Wish::Wipe(nodes) => command_line("wipe", nodes, force),
@@ -84,6 +87,7 @@ impl Progress<'_> {
                     .unwrap_or_default();
                 format!("`ordeal members set {}{retire}{group}`", nodes.join(" "))
             }
+            Wish::ReplaceSecret => command_line("replace-secret", &[], force),
             Wish::Leaders(_) => "`ordeal members rebalance`".into(),
             Wish::Backup { file, .. } => {
                 command_line(&format!("backup {}", quoted(file)), &[], force)

@@ -89,6 +89,19 @@ pub(super) fn certificate_files(command: &[String]) -> impl Iterator<Item = &str
     values(command, "--tls-cert").chain(values(command, "--tls-ca"))
 }
 
+/// The flags of `serve` in a command, each with its values. Those that follow the members are left out.
+pub(super) fn settings(command: &[String]) -> BTreeSet<String> {
+    let mut flags: Vec<String> = Vec::new();
+    for word in command.iter().skip_while(|word| *word != "serve").skip(1) {
+        match flags.last_mut() {
+            Some(flag) if !word.starts_with("--") => *flag = format!("{flag} {word}"),
+            _ => flags.push(word.clone()),
+        }
+    }
+    flags.retain(|flag| !matches!(flag.split([' ', '=']).next(), Some("--member" | "--join")));
+    flags.into_iter().collect()
+}
+
 pub(super) fn never_leads(command: &[String]) -> bool {
     values(command, "--priority").any(|priority| priority == "never")
 }

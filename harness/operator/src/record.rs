@@ -87,6 +87,9 @@ pub struct Entry {
     /// The parameters that `cluster configure` has set.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) parameters: Parameters,
+    /// The system that the node was set up with, if that is not the cluster's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) system: Option<Setup>,
 }
 
 /// The part of a node in a change of members that has not ended.
@@ -116,6 +119,7 @@ impl Entry {
             is_member: true,
             pending: None,
             parameters: Parameters::new(),
+            system: None,
         }
     }
 }

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use anyhow::{bail, ensure};
 use ordeal_control::cluster::Host;
 use ordeal_control::daemon::Daemon;
-use ordeal_store::exit::UsageError;
-use ordeal_system::{Deployment, System};
+use ordeal_store::exit::{Refused, UsageError};
+use ordeal_system::{Deployment, Node, System};
 
 use super::job::{DaemonReport, Job};
 use super::plan::{Renewal, Snapshot};
-use super::raft_node::{Installation, never_leads};
+use super::raft_node::{self, Installation, never_leads};
 use super::record::{Parameters, typed};
 use super::watch::Watch;
 
@@ -29,8 +29,71 @@ impl Job<'_> {
             Renewal::Program(_) => self
                 .uploaded_program(host, &operator.daemon(host).await?)
                 .map(drop),
-            Renewal::Parameters(changes) => self.settings(node, &typed(changes), seen).map(drop),
+            Renewal::Parameters(changes) => self.check_unrecorded_flags(
+                node,
+                &self.settings(node, &typed(changes), seen)?,
+                seen,
+            ),
         }
+    }
+
+    /// A flag that all members have and the record lacks is from a system file that an earlier release did not record.
+    fn check_unrecorded_flags(
+        &self,
+        node: &str,
+        systems: &[Arc<System>; 2],
+        seen: &Snapshot,
+    ) -> anyhow::Result<()> {
+        let site = self.operator.site;
+        let Some(command) = site.commands.get(node) else {
+            return Ok(());
+        };
+        if !self.operator.is_raft_node || self.target.is_named {
+            return Ok(());
+        }
+        let mut lost = raft_node::settings(command);
+        for system in systems {
+            let daemon = system.daemon_of(node_in(system, node))?;
+            lost = &lost - &raft_node::settings(&daemon.argv);
+        }
+        for (_, other) in site
+            .commands
+            .iter()
+            .filter(|(other, _)| seen.may_be_member(other))
+        {
+            lost = &lost & &raft_node::settings(other);
+        }
+        ensure!(
+            lost.is_empty(),
+            Refused(format!(
+                "refused: the members run with `{}`, which the recorded system file lacks; name the file that they \
+                 should have with --system",
+                ordeal_control::names::join(&lost, " ")
+            ))
+        );
+        Ok(())
+    }
+
+    /// Renews stopped nodes. There is no rollback: what they have may be why they are down.
+    pub(super) async fn provide(
+        &self,
+        renewal: &Renewal,
+        nodes: &[String],
+        now: &Snapshot,
+    ) -> anyhow::Result<()> {
+        for host in self.operator.hosts(nodes) {
+            match renewal {
+                Renewal::Nothing => {}
+                Renewal::Program(program) => self.provide_program(program, host).await?,
+                Renewal::Parameters(changes) => {
+                    let [old, new] = self.settings(&host.name, &typed(changes), now)?;
+                    let daemon = new.daemon_of(node_in(&new, &host.name))?;
+                    self.set_up(host, &daemon, &old, &new).await?;
+                    self.record_settings(&host.name, typed(changes)).await?;
+                }
+            }
+        }
+        Ok(())
     }
 
     pub(super) async fn renew(
@@ -90,7 +153,7 @@ impl Job<'_> {
         Ok(())
     }
 
-    /// The system of a node before and after a change of its parameters.
+    /// The system of a node before and after a change of its parameters or its file.
     fn settings(
         &self,
         node: &str,
@@ -120,11 +183,14 @@ impl Job<'_> {
                 && !seen.host(&it.name).is_auxiliary;
         }
         let mut parameters = site.identity(node).entry.parameters;
-        let old = site.recipe.compile(nodes.clone(), &parameters)?;
+        let old = site
+            .recipe
+            .with(&site.setup_of(node))
+            .compile(nodes.clone(), &parameters)?;
         parameters.extend(changes.clone());
         let new = site.recipe.compile(nodes, &parameters)?;
         let fixed = |system: &Arc<System>| {
-            let node = system.node(node).expect("it was compiled for this node");
+            let node = node_in(system, node);
             let places = (
                 system.definition.data.clone(),
                 system.installed_paths(node)?,
@@ -151,35 +217,55 @@ impl Job<'_> {
         now: &Snapshot,
         watch: Watch,
     ) -> anyhow::Result<()> {
-        let (operator, name) = (self.operator, &host.name);
-        let (session, [old, new]) = (operator.session(host)?, self.settings(name, &changes, now)?);
-        let node = new.node(name).expect("it was compiled for this node");
-        let (old_files, new_files) = (old.files_of(node)?, new.files_of(node)?);
-        let switch = async |daemon: &Daemon, files: &BTreeMap<String, String>| {
-            // Other files stay as they are, because some systems rewrite them.
-            for (file, text) in files
-                .iter()
-                .filter(|(file, _)| old_files[*file] != new_files[*file])
-            {
-                let write = async { Ok(session.write_file(file, text.clone(), 0o644).await?) };
-                Deployment::change_file(session, file, write).await?;
-            }
-            let daemon = operator.as_member(daemon);
-            daemon.register(session).await?;
+        let name = &host.name;
+        let [old, new] = self.settings(name, &changes, now)?;
+        let switch = async |daemon: &Daemon, from, to| {
+            let daemon = self.set_up(host, daemon, from, to).await?;
             self.restart_watched(host, &daemon, watch).await
         };
-        let Err(why) = switch(&new.daemon_of(node)?, &new_files).await else {
-            operator
-                .site
-                .edit(name, |entry| entry.parameters.extend(changes));
-            return operator.site.save().await;
+        let Err(why) = switch(&new.daemon_of(node_in(&new, name))?, &old, &new).await else {
+            return self.record_settings(name, changes).await;
         };
         let why = format!("the new parameters do not work on {name}: {why:#}");
-        match switch(daemon, &old_files).await {
+        match switch(daemon, &new, &old).await {
             Ok(()) => bail!("{why}\n{name} was rolled back to the old parameters"),
             Err(error) => {
                 bail!("{why}\n{name} is down, and the old parameters fail, too: {error:#}")
             }
         }
     }
+
+    /// Gives a node a command, and the files that differ between two systems. Returns the command as it is registered.
+    async fn set_up(
+        &self,
+        host: &Host,
+        daemon: &Daemon,
+        from: &Arc<System>,
+        to: &Arc<System>,
+    ) -> anyhow::Result<Daemon> {
+        let session = self.operator.session(host)?;
+        let old = from.files_of(node_in(from, &host.name))?;
+        let mut files = to.files_of(node_in(to, &host.name))?;
+        // Other files stay as they are, because some systems rewrite them.
+        files.retain(|file, text| old.get(file) != Some(text));
+        for (file, text) in files {
+            let write = async { Ok(session.write_file(&file, text, 0o644).await?) };
+            Deployment::change_file(session, &file, write).await?;
+        }
+        let daemon = self.operator.as_member(daemon);
+        daemon.register(session).await?;
+        Ok(daemon)
+    }
+
+    async fn record_settings(&self, node: &str, changes: Parameters) -> anyhow::Result<()> {
+        let site = self.operator.site;
+        site.adopt_setup();
+        site.note_setup(node);
+        site.edit(node, |entry| entry.parameters.extend(changes));
+        site.save().await
+    }
+}
+
+fn node_in<'s>(system: &'s System, name: &str) -> &'s Node {
+    system.node(name).expect("it was compiled for this node")
 }

@@ -15,7 +15,8 @@ use ordeal_yaml::source::Source;
 use super::identity::clusters::Origin;
 use super::identity::{Identity, Standing};
 use super::raft_node::never_leads;
-use super::record::{Entry, Parameters, Record};
+use super::record::{Entry, Parameters, Record, Setup};
+use super::target::setup_of;
 
 const UNKNOWN: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::UNSPECIFIED); 2];
 
@@ -40,6 +41,8 @@ pub struct Site {
     pub(super) never_leading: RefCell<BTreeSet<String>>,
     /// The nodes that the record on the hosts does not know. Empty if there is no record.
     pub(super) unrecorded: BTreeSet<String>,
+    /// The words that start each deployed node, when the command began.
+    pub(super) commands: BTreeMap<String, Vec<String>>,
     pub(super) identities: RefCell<Vec<Identity>>,
     pub(super) record: RefCell<Record>,
     /// False while the record of a host differs from `record`.
@@ -55,6 +58,18 @@ pub(super) struct Recipe {
 }
 
 impl Recipe {
+    /// The same cluster with a system from its record.
+    pub(super) fn with(&self, setup: &Setup) -> Self {
+        Self {
+            source: Source {
+                file: setup.file.clone(),
+                text: setup.text.clone(),
+            },
+            parameters: setup.parameters.clone(),
+            trust: self.trust.clone(),
+        }
+    }
+
     pub(super) fn compile(
         &self,
         nodes: Vec<Node>,
@@ -170,6 +185,39 @@ impl Site {
     pub(super) fn edit_cluster(&self, change: impl FnOnce(&mut Record)) {
         change(&mut self.record.borrow_mut());
         self.is_saved.set(false);
+    }
+
+    /// The system that this command uses, as the hosts would record it.
+    fn setup(&self) -> Setup {
+        setup_of(&self.system, &self.recipe.parameters)
+    }
+
+    /// The system that a node was set up with.
+    pub(super) fn setup_of(&self, node: &str) -> Setup {
+        let own = self.identity(node).entry.system;
+        own.unwrap_or_else(|| self.record.borrow().system.clone())
+    }
+
+    /// Records that a node was set up with the system that this command uses. See [`save`](Self::save).
+    pub(super) fn note_setup(&self, node: &str) {
+        let setup = self.setup();
+        let differs = setup.text != self.record.borrow().system.text;
+        self.edit(node, |entry| entry.system = differs.then_some(setup));
+    }
+
+    /// Makes the system that this command uses the cluster's. The record keeps what each node has until then.
+    pub(super) fn adopt_setup(&self) {
+        let setup = self.setup();
+        if setup.text == self.record.borrow().system.text {
+            return;
+        }
+        for node in self.recorded() {
+            let own = Some(self.setup_of(&node)).filter(|own| own.text != setup.text);
+            let is_deployed =
+                self.identity(&node).entry.is_member || self.commands.contains_key(&node);
+            self.edit(&node, |entry| entry.system = own.filter(|_| is_deployed));
+        }
+        self.edit_cluster(|record| record.system = setup);
     }
 
     /// Notes the command that a node has from now on.

@@ -85,16 +85,13 @@ impl Job<'_> {
         }
     }
 
-    /// Installs a program on stopped nodes. There is no rollback: the old one may be why they are down.
-    pub(super) async fn provide(&self, program: &Path, nodes: &[String]) -> anyhow::Result<()> {
-        for host in self.operator.hosts(nodes) {
-            let session = self.operator.session(host)?;
-            let daemon = self.operator.daemon(host).await?;
-            let path = self.uploaded_program(host, &daemon)?;
-            let old = install(session, program, path).await?;
-            self.keep_previous(session, &old, path).await?;
-        }
-        Ok(())
+    /// Installs a program on a stopped node.
+    pub(super) async fn provide_program(&self, program: &Path, host: &Host) -> anyhow::Result<()> {
+        let session = self.operator.session(host)?;
+        let daemon = self.operator.daemon(host).await?;
+        let path = self.uploaded_program(host, &daemon)?;
+        let old = install(session, program, path).await?;
+        self.keep_previous(session, &old, path).await
     }
 
     async fn keep_previous(&self, session: &Session, old: &str, path: &str) -> anyhow::Result<()> {

@@ -156,6 +156,53 @@ fn a_colleague_gets_the_program_parameters_certificates_and_token_from_the_hosts
 }
 
 #[test]
+fn the_record_follows_the_configuration_and_health_names_a_node_that_differs() {
+    let Some(hosts) = Hosts::up_with(4, &[]) else {
+        return;
+    };
+    let run = |line: &str, code| owner(&hosts, line).exits(code).text();
+    let health = |code, texts: &[&str]| assert_contains(&run("cluster health", code), texts);
+    let file = "extends: raft-node\nname: mine\n";
+    hosts.folder.write("mine.yaml", file);
+    run("cluster deploy n1 n2 n3 --system mine.yaml", 0);
+    let flag = "daemon: {argv: [..., --keep-entries, '77']}\n";
+    hosts.folder.write("mine.yaml", [file, flag].concat());
+    run("cluster configure n1 n2 --system mine.yaml", 0);
+    std::fs::remove_file(hosts.folder.join("mine.yaml")).unwrap();
+    assert_contains(&run("cluster record --file", 0), &["77"]);
+    health(
+        1,
+        &["n3 differs from the record", "without `--keep-entries 77`"],
+    );
+    run("cluster configure n3", 0);
+
+    // The node that joins must get the new file and the new secret.
+    let secret = |node| std::fs::read(hosts.path(node, "/var/lib/ordeal/secret")).unwrap();
+    let old = secret("n1");
+    run("cluster replace-secret", 0);
+    run("members set n1 n2 n4", 0);
+    assert!(secret("n4") == secret("n2") && secret("n4") != old);
+    hosts.sh("n4", "pgrep -f 'keep-entrie[s] 77'").exits(0);
+
+    colleague(&hosts, "n1=11 n2=12 n4=14", "cluster stop --force")
+        .input("other\n")
+        .exits(0);
+    run("cluster configure --set flags=[\"--nonsense\"]", 3);
+    run("cluster configure --set flags=[]", 0);
+    wait_until("the cluster is healthy", || {
+        owner(&hosts, "cluster health").attempt().code == Some(0)
+    });
+
+    hosts
+        .sh(
+            "n4",
+            "cd /var/lib/ordeal/bin; cp ordeal-node new; echo >>new; mv new ordeal-node",
+        )
+        .exits(0);
+    health(1, &["different programs"]);
+}
+
+#[test]
 fn a_member_of_etcd_is_replaced_when_it_is_dead_and_can_move() {
     if !has_root() {
         return;

@@ -1,6 +1,7 @@
 //! Decides whether a cluster is healthy, and says which evidence is missing.
 
 mod certificates;
+mod configuration;
 mod replicas;
 
 use ordeal_system::{Configuration, quorum};
@@ -125,12 +126,14 @@ impl Operator<'_> {
         } else {
             (self.readiness(seen).await?, seen.started())
         };
-        let (replicas, certificates) = tokio::join!(
+        let (replicas, certificates, configuration) = tokio::join!(
             self.compare_replicas(&nodes),
-            self.check_certificates(&nodes)
+            self.check_certificates(&nodes),
+            self.check_configuration(seen)
         );
         health.merge(replicas);
         health.merge(certificates);
+        health.merge(configuration);
         Ok(health)
     }
 

@@ -98,11 +98,10 @@ pub(crate) async fn discover(
     let is_current = |it: &Record| {
         it.nodes == record.nodes && it.system == record.system && it.lineage == record.lineage
     };
-    let never_leading = deployed
+    let commands = deployed
         .iter()
-        .filter(|(_, it)| raft_node::never_leads(&it.command));
-    let never_leading: BTreeSet<String> =
-        never_leading.map(|(host, _)| (*host).to_owned()).collect();
+        .map(|(host, it)| ((*host).to_owned(), it.command.clone()));
+    let commands = commands.collect();
     let is_saved = deployed
         .iter()
         .all(|(_, it)| it.record.as_ref().is_some_and(is_current));
@@ -119,8 +118,9 @@ pub(crate) async fn discover(
         is_test: is_test || inventory.kind == Kind::Services,
         clusters: clusters::operated(&listed),
         origins: clusters::origins(&listed),
-        never_leading: never_leading.into(),
+        never_leading: never_leading(&commands).into(),
         unrecorded: unrecorded(&found),
+        commands,
         identities: found.nodes.into(),
         record: record.into(),
         is_saved: is_saved.into(),
@@ -129,6 +129,13 @@ pub(crate) async fn discover(
         system,
         recipe,
     })
+}
+
+fn never_leading(commands: &BTreeMap<String, Vec<String>>) -> BTreeSet<String> {
+    let found = commands
+        .iter()
+        .filter(|(_, command)| raft_node::never_leads(command));
+    found.map(|(host, _)| host.clone()).collect()
 }
 
 fn unrecorded(found: &Identified) -> BTreeSet<String> {

@@ -7,6 +7,7 @@
 mod advice;
 mod disaster;
 mod request;
+mod requirements;
 mod route;
 mod rules;
 mod snapshot;

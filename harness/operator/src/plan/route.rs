@@ -3,7 +3,8 @@
 use ordeal_system::{Change, ChangeStep, Join};
 
 use super::request::Request;
-use super::rules::{judge, members};
+use super::requirements::members;
+use super::rules::judge;
 use super::snapshot::{Presence, Snapshot};
 use super::step::{Refusal, Renewal, Step, Wish};
 use crate::daemons::Verb;
@@ -54,6 +55,17 @@ pub(super) fn steps(
             } else {
                 Step::Found(nodes)
             }
+        }
+        Wish::ReplaceSecret => {
+            let members = or_members(now, &[])?;
+            let others = now
+                .started()
+                .into_iter()
+                .filter(|node| !members.contains(node));
+            warnings.extend(others.map(|node| {
+                format!("{node} is not a member, and keeps the old secret; deploy it again before you add it")
+            }));
+            Step::ReplaceSecret(members)
         }
         Wish::Change(request) => return change(now, &request),
         Wish::Voters { nodes, retire } => {
@@ -170,12 +182,12 @@ fn start(
     Ok(steps)
 }
 
-/// Without a quorum no node becomes ready by itself, so the stopped ones get a new program together. Removes them
+/// Without a quorum no node becomes ready by itself, so the stopped ones are renewed together. Removes them
 /// from `nodes`.
 fn revival(now: &Snapshot, renewal: &Renewal, nodes: &mut Vec<String>) -> Vec<Step> {
-    let Renewal::Program(program) = renewal else {
+    if *renewal == Renewal::Nothing {
         return Vec::new();
-    };
+    }
     let is_down = if now.system.has_members {
         !now.has_quorum()
     } else {
@@ -187,7 +199,7 @@ fn revival(now: &Snapshot, renewal: &Renewal, nodes: &mut Vec<String>) -> Vec<St
         return Vec::new();
     }
     vec![
-        Step::Provide(program.clone(), stopped.clone()),
+        Step::Provide(renewal.clone(), stopped.clone()),
         Step::Control(Verb::Start, stopped),
     ]
 }

@@ -39,6 +39,7 @@ pub enum Wish {
         named: Vec<String>,
     },
     Recover(String),
+    ReplaceSecret,
 }
 
 impl Wish {
@@ -68,8 +69,10 @@ pub enum Step {
     Found(Vec<String>),
     /// Creates a new cluster on stopped members that have no data.
     FoundAgain(Vec<String>),
-    /// Gives stopped nodes another program.
-    Provide(PathBuf, Vec<String>),
+    /// Gives stopped nodes another program, or other parameters.
+    Provide(Renewal, Vec<String>),
+    /// Gives nodes a new secret for their peers, without a restart.
+    ReplaceSecret(Vec<String>),
     /// Installs the system for nodes that join, and starts them unless they start when they are added.
     Install(Vec<String>),
     /// Starts a member that was added, but never started.
@@ -163,6 +166,10 @@ impl fmt::Display for Step {
             Self::Restart(Renewal::Parameters(_), node) => write!(f, "configure {node}"),
             Self::Wipe(nodes) => write!(f, "wipe {}", nodes.join(", ")),
             Self::SetAside(nodes) => write!(f, "retire {}", nodes.join(", ")),
+            Self::ReplaceSecret(nodes) => write!(f, "replace the secret on {}", nodes.join(", ")),
+            Self::Provide(Renewal::Parameters(_), nodes) => {
+                write!(f, "configure {}", nodes.join(", "))
+            }
             Self::Provide(_, nodes) => write!(f, "install the program on {}", nodes.join(", ")),
             Self::Found(nodes) | Self::FoundAgain(nodes) => {
                 write!(f, "create a cluster on {}", nodes.join(", "))

@@ -218,6 +218,8 @@ fn exit_codes_and_json_fields_of_operators_stay() {
         "members list",
         "members set n1 n2 --retire --dry-run",
         "cluster history",
+        "cluster record",
+        "cluster replace-secret",
         "cluster status",
         "cluster health",
         "cluster backup b.tgz",

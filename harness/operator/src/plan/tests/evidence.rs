@@ -227,6 +227,29 @@ fn a_voter_that_was_added_by_hand_is_deployed_without_a_quorum() {
 }
 
 #[test]
+fn a_cluster_that_is_down_is_configured_before_it_starts() {
+    let wish = Wish::Restart(Renewal::Parameters([].into()), Vec::new());
+    let steps = |seen: &Snapshot| {
+        let plan = plan(seen, &wish).unwrap();
+        assert_eq!(plan.objections(), [""; 0]);
+        Vec::from_iter(plan.steps.iter().map(|it| it.step.to_string())).join("; ")
+    };
+    assert_eq!(steps(&stopped()), "configure n1, n2, n3; start n1, n2, n3");
+    assert_eq!(
+        steps(&cluster(|_| ())),
+        "configure n2; configure n3; configure n1"
+    );
+}
+
+#[test]
+fn the_secret_is_only_replaced_if_ssh_reaches_every_member() {
+    let mut seen = stopped();
+    assert_eq!(objections(&seen, &Wish::ReplaceSecret), "");
+    seen.set("n3", Presence::Unreachable);
+    assert!(plan(&seen, &Wish::ReplaceSecret).is_err());
+}
+
+#[test]
 fn health_is_critical_without_a_quorum_or_a_leader() {
     let state = |reachable, wiped, leader: Option<&str>| {
         let mut seen = cluster(|it| (it.reachable, it.wiped) = (names(reachable), names(wiped)));

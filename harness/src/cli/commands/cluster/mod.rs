@@ -16,7 +16,7 @@ use ordeal_operator::plan::{Renewal, Wish};
 use ordeal_operator::raft_node::Installation;
 use ordeal_operator::record::typed;
 use ordeal_operator::target::ClusterChoice;
-use ordeal_operator::{backup, history};
+use ordeal_operator::{Operator, backup, history};
 use serde_json::json;
 
 use crate::cli::arguments::parameter;
@@ -82,6 +82,15 @@ enum Action {
         #[arg(long, default_value_t = 20)]
         limit: u32,
     },
+    /// Show the system file and the parameters that the hosts have recorded
+    #[command(
+        after_help = "Examples:\n  ordeal cluster record\n  ordeal cluster record --file > recorded.yaml"
+    )]
+    Record {
+        /// Print the text of the system file
+        #[arg(long)]
+        file: bool,
+    },
     /// Install a system on hosts and start it. --force deletes old data, --join sets it aside
     Deploy {
         /// The nodes [default: all]
@@ -126,15 +135,22 @@ enum Action {
         #[arg(long, value_name = "TIME", default_value = "20s", env = "ORDEAL_UPGRADE_WATCH", value_parser = humantime::parse_duration)]
         watch: Duration,
     },
-    /// Change parameters of the system and restart the nodes, one at a time
-    #[command(after_help = "Examples:\n  ordeal cluster configure --set prefer=n1 --dry-run")]
+    /// Change and record parameters or the system file, and restart the nodes, one at a time
+    #[command(
+        after_help = "Examples:\n  ordeal cluster configure --set prefer=n1 --dry-run\n  \
+        ordeal cluster configure --system mine.yaml\n  \
+        ordeal cluster configure n3            apply the record to a node that has missed a change"
+    )]
     Configure {
         #[command(flatten)]
         nodes: Nodes,
         /// The parameter and its new value
-        #[arg(long, value_name = "NAME=VALUE", value_parser = parameter, required = true)]
+        #[arg(long, value_name = "NAME=VALUE", value_parser = parameter)]
         set: Vec<(String, String)>,
     },
+    /// Give the members a new secret for their peers, without a restart (raft-node only)
+    #[command(after_help = "Examples:\n  ordeal cluster replace-secret")]
+    ReplaceSecret,
     /// Kill nodes and delete their data. Without names, this includes former members
     #[command(after_help = "Examples:\n  ordeal cluster wipe n2 --force")]
     Wipe(Nodes),
@@ -183,6 +199,7 @@ impl Action {
             | Self::Health
             | Self::Watch { .. }
             | Self::Logs { .. }
+            | Self::Record { .. }
             | Self::History { .. } => None,
             Self::Deploy { join: false, .. } | Self::Restore { .. } => Some(Use::Exclusive),
             Self::Start(_) | Self::Stop(_) | Self::Kill(_) | Self::Pause(_) | Self::Resume(_) => {
@@ -293,6 +310,8 @@ impl ClusterCommand {
                 return show_history(context, &history::read(&operator.control, *limit).await?)
                     .map(shown);
             }
+            Action::Record { file } => return show_record(context, operator, *file).map(shown),
+            Action::ReplaceSecret => Wish::ReplaceSecret,
             Action::Deploy { nodes, join, .. } => Wish::Deploy {
                 nodes: job.names(nodes)?,
                 join: *join,
@@ -374,6 +393,10 @@ fn report(context: &Context, job: Job<'_>, wish: &Wish, effects: &Effects) -> an
                 text,
             )
         }
+        (Wish::ReplaceSecret, ..) => {
+            let text = format!("the secret was replaced on {}", nodes.join(", "));
+            context.print(&json!({"nodes": nodes}), text)
+        }
         (Wish::Recover(_), ..) => {
             let result = json!({"recovered": voter, "said": founded.said,
                                 "not_compared": founded.not_compared, "set_aside": set_aside});
@@ -395,6 +418,37 @@ fn show_history(context: &Context, changes: &[history::Change]) -> anyhow::Resul
         ]);
     }
     context.print(&changes, table)
+}
+
+fn show_record(context: &Context, operator: &Operator<'_>, file: bool) -> anyhow::Result<()> {
+    let record = operator.record_view()?;
+    if file {
+        return context.print(&record, record.text.trim_end());
+    }
+    let mut table = table(["node", "id", "member", "system file", "parameters"]);
+    for node in &record.nodes {
+        let parameters = node
+            .parameters
+            .iter()
+            .map(|(name, value)| format!("{name}={value}"));
+        table.add_row([
+            &*node.node,
+            &node.id.to_string(),
+            if node.is_member { "yes" } else { "no" },
+            if node.has_other_file {
+                "another"
+            } else {
+                "this"
+            },
+            &Vec::from_iter(parameters).join(" "),
+        ]);
+    }
+    let text = format!(
+        "{} from {}\n\n{table}",
+        record.system,
+        record.file.display()
+    );
+    context.print(&record, text)
 }
 
 fn verify(context: &Context, file: &Path) -> anyhow::Result<()> {

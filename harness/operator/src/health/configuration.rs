@@ -1,0 +1,175 @@
+//! Compares the members' programs and commands with the record, and with each other.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::future::join_all;
+use ordeal_control::names::join;
+
+use super::{Health, HealthState};
+use crate::Operator;
+use crate::plan::Snapshot;
+use crate::raft_node::settings;
+use crate::record::Setup;
+
+impl Operator<'_> {
+    pub(super) async fn check_configuration(&self, seen: &Snapshot) -> Health {
+        let mut health = Health::default();
+        if !self.site.is_operated() {
+            return health;
+        }
+        let nodes = seen.nodes(|node, host| {
+            let is_ours = host.presence.is_deployed() && !host.is_foreign;
+            seen.may_be_member(node) && is_ours && self.site.commands.contains_key(node)
+        });
+        self.compare_programs(&nodes, &mut health).await;
+        if self.site.record.borrow().system.is_assumed {
+            health
+                .unchecked
+                .push("the nodes' commands: the hosts have no record of their system file".into());
+            return health;
+        }
+        for node in nodes.iter().filter(|node| !seen.host(node).has_moved) {
+            match self.deviation(node) {
+                Ok(None) => {}
+                Ok(Some(what)) => health.report(
+                    HealthState::Degraded,
+                    format!("{node} {what}; `ordeal cluster configure {node}` applies the record, and its --system or --set changes it"),
+                ),
+                Err(why) => health.unchecked.push(format!("the command of {node}: {why:#}")),
+            }
+        }
+        // This may be intended, so it does not change the state.
+        health.problems.extend(self.different_parameters(&nodes));
+        health
+    }
+
+    /// Compares the uploaded files that the commands name.
+    async fn compare_programs(&self, nodes: &[String], health: &mut Health) {
+        let asking = self.hosts(nodes).into_iter().map(async |host| {
+            let (node, mut digests) = (self.node(host), Vec::new());
+            // Nodes with other roles may get another program at the same path.
+            let mut all = self.system.nodes.iter();
+            let kind = all.position(|other| self.system.installs_alike(other, node));
+            for upload in self.system.uploads(node)? {
+                if self.site.commands[&host.name].contains(&upload.to) {
+                    let digest = self.session(host)?.file_digest(&upload.to).await?;
+                    digests.extend(digest.map(|digest| ((kind, upload.to), digest)));
+                }
+            }
+            anyhow::Ok(digests)
+        });
+        let mut files: BTreeMap<_, BTreeMap<String, Vec<&str>>> = BTreeMap::new();
+        for (node, digests) in nodes.iter().zip(join_all(asking).await) {
+            match digests {
+                Ok(digests) => {
+                    for (file, digest) in digests {
+                        files
+                            .entry(file)
+                            .or_default()
+                            .entry(digest)
+                            .or_default()
+                            .push(node);
+                    }
+                }
+                Err(why) => health
+                    .unchecked
+                    .push(format!("the program of {node}: {why:#}")),
+            }
+        }
+        for ((_, path), digests) in files.iter().filter(|(_, digests)| digests.len() > 1) {
+            let sides = digests
+                .iter()
+                .map(|(digest, nodes)| format!("{} {digest:.8}", nodes.join(", ")));
+            health.report(
+                HealthState::Degraded,
+                format!(
+                    "the members have different programs in {path} ({}); upgrade those that are behind",
+                    Vec::from_iter(sides).join(" | ")
+                ),
+            );
+        }
+    }
+
+    /// Describes how a node differs from the record. The commands of other systems depend on the members at the time of
+    /// their deployment, so for them only the system files are compared.
+    fn deviation(&self, node: &str) -> anyhow::Result<Option<String>> {
+        let (site, entry) = (self.site, self.site.identity(node).entry);
+        let render = |setup: &Setup| {
+            let system = site
+                .recipe
+                .with(setup)
+                .compile(site.nodes(), &entry.parameters)?;
+            let node = system.node(node).expect("it was compiled for this node");
+            anyhow::Ok((system.daemon_of(node)?, system.files_of(node)?))
+        };
+        if !self.is_raft_node && entry.system.is_none() {
+            return Ok(None);
+        }
+        let recorded = render(&site.record.borrow().system)?;
+        if self.is_raft_node {
+            let (found, wanted) = (settings(&site.commands[node]), settings(&recorded.0.argv));
+            if let Some(difference) = difference(&found, &wanted) {
+                return Ok(Some(format!(
+                    "differs from the record: it runs {difference}"
+                )));
+            }
+        }
+        let own = entry.system.as_ref().map(render).transpose()?;
+        Ok(own
+            .filter(|own| *own != recorded)
+            .map(|_| "was set up with another system file than the record has".into()))
+    }
+
+    fn different_parameters(&self, nodes: &[String]) -> Vec<String> {
+        let site = self.site;
+        let entries: Vec<_> = nodes.iter().map(|node| site.identity(node).entry).collect();
+        let names: BTreeSet<&String> = entries
+            .iter()
+            .flat_map(|entry| entry.parameters.keys())
+            .collect();
+        let lines = names.into_iter().filter_map(|name| {
+            let mut values: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+            for (node, entry) in nodes.iter().zip(&entries) {
+                let value = entry
+                    .parameters
+                    .get(name)
+                    .or(site.system.parameters.get(name))?;
+                values.entry(value.to_string()).or_default().push(node);
+            }
+            let sides = values
+                .iter()
+                .map(|(value, nodes)| format!("{} {value}", nodes.join(", ")));
+            let sides = Vec::from_iter(sides).join(" | ");
+            (values.len() > 1)
+                .then(|| format!("the members differ in the parameter `{name}` ({sides})"))
+        });
+        lines.collect()
+    }
+}
+
+fn difference(found: &BTreeSet<String>, wanted: &BTreeSet<String>) -> Option<String> {
+    let parts = [("with", found - wanted), ("without", wanted - found)].into_iter();
+    let parts = parts.filter(|(_, flags)| !flags.is_empty());
+    let parts = parts.map(|(word, flags)| format!("{word} `{}`", join(&flags, " ")));
+    parts.reduce(|first, second| format!("{first}, and {second}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flags_differ_by_their_values_but_not_by_their_order_or_the_members() {
+        let of = |line: &str| settings(&Vec::from_iter(line.split(' ').map(str::to_owned)));
+        let wanted = of("/bin/node serve --id 1 --member 1=a,b --reads index");
+        let found = |line| difference(&of(line), &wanted);
+        assert_eq!(
+            found("A=1 /bin/node serve --reads index --id 1 --member=2=c,d --join"),
+            None
+        );
+        assert_eq!(
+            found("/bin/node serve --id 1 --reads stale").unwrap(),
+            "with `--reads stale`, and without `--reads index`"
+        );
+    }
+}
