@@ -54,6 +54,15 @@ impl DaemonState {
         }
     }
 
+    /// The state for people. Programs get it without the label of the process ID.
+    pub fn labelled(self) -> String {
+        match self {
+            Self::Running(pid) => format!("running, pid {pid}"),
+            Self::Paused(pid) => format!("paused, pid {pid}"),
+            other => other.to_string(),
+        }
+    }
+
     pub fn is_up(self) -> bool {
         matches!(self, Self::Running(_) | Self::Paused(_))
     }

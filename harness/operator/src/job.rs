@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use super::Operator;
 use super::backup_file::{Backup, Manifest};
+use super::daemons::DaemonState;
 use super::steps::Steps;
 use super::target::{Target, hosts};
 
@@ -42,7 +43,12 @@ pub enum Event<'a> {
 pub struct DaemonReport {
     pub node: String,
     pub daemon: String,
-    pub state: String,
+    #[serde(serialize_with = "as_text")]
+    pub state: DaemonState,
+}
+
+fn as_text<S: serde::Serializer>(state: &impl std::fmt::Display, to: S) -> Result<S::Ok, S::Error> {
+    to.collect_str(state)
 }
 
 /// Data that was moved out of a node's data folder.

@@ -37,7 +37,7 @@ impl Job<'_> {
         let report = DaemonReport {
             node: host.name.clone(),
             daemon: daemon.name.clone(),
-            state: self.operator.state(host).await?.to_string(),
+            state: self.operator.state(host).await?,
         };
         self.user.tell(Event::Daemon(&report));
         Ok(report)

@@ -89,7 +89,7 @@ impl User for Terminal<'_> {
         }
         let line = match event {
             Event::Log(label, text) => format!("{label:<7} {text}"),
-            Event::Daemon(it) => format!("{}: {} {}", it.node, it.daemon, it.state),
+            Event::Daemon(it) => format!("{}: {} {}", it.node, it.daemon, it.state.labelled()),
             Event::Note(text) => return note(text),
             Event::ProgressEnded => return,
             Event::Progress { what, done, all } => {

@@ -10,9 +10,9 @@ use crate::daemons::DaemonState;
 #[derive(Debug, Default, PartialEq)]
 pub struct Facts {
     /// The daemon's state, or why it is unknown. None without SSH.
-    pub daemon: Option<String>,
+    pub daemon: Option<Result<DaemonState, String>>,
     /// The state of each role's daemon.
-    pub roles: Vec<(String, String)>,
+    pub roles: Vec<(String, DaemonState)>,
     /// The bytes in the data folders.
     pub disk: Option<u64>,
     /// Such as `02:11`.
@@ -38,7 +38,7 @@ impl Operator<'_> {
         match session.ask(request).await {
             Ok(measures) => Facts::of(measures, roles, f64::midpoint(sent_ms, now_ms())),
             Err(error) => Facts {
-                daemon: Some(error.to_string()),
+                daemon: Some(Err(error.to_string())),
                 ..Facts::default()
             },
         }
@@ -48,12 +48,9 @@ impl Operator<'_> {
 impl Facts {
     /// `middle_ms` is our time halfway through the request.
     fn of(measures: NodeMeasures, roles: &[String], middle_ms: f64) -> Self {
-        let mut states = measures
-            .states
-            .into_iter()
-            .map(|it| DaemonState::of(it).to_string());
+        let mut states = measures.states.into_iter().map(DaemonState::of);
         Facts {
-            daemon: states.next(),
+            daemon: states.next().map(Ok),
             roles: roles.iter().cloned().zip(states).collect(),
             disk: Some(measures.data_bytes),
             uptime: measures.uptime.map(|it| elapsed(it.as_secs())),

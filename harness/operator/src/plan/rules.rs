@@ -165,7 +165,7 @@ impl Judged<'_> {
             if !group.has_quorum() {
                 self.risk(
                     Hazard::Quorum,
-                    format!("the quorum would be lost: {}", group.votes()),
+                    format!("the quorum would be lost: that leaves {}", group.votes()),
                 );
             }
         }
@@ -375,7 +375,11 @@ impl Judged<'_> {
         self.displaces(nodes, false)?;
         let now = self.now;
         let others = now.nodes(|node, host| {
-            let is_there = now.is_member(node) || now.may_be_member(node) && host.presence.is_up();
+            // A stopped cluster can be started again, unless this deployment takes most of its data.
+            let can_start =
+                host.has_data && !host.is_foreign && !now.is_ended_by_deployment_on(nodes);
+            let is_there = now.is_member(node)
+                || now.may_be_member(node) && (host.presence.is_up() || can_start);
             is_there && now.system.has_members && !nodes.iter().any(|it| it == node)
         });
         if !others.is_empty() {

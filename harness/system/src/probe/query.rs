@@ -135,6 +135,10 @@ impl Response {
             let hidden = errors.chars().count().saturating_sub(SHOWN_CHARS_MAX);
             errors.chars().skip(hidden).collect()
         };
+        // JSON has its own quotes.
+        if text.starts_with('{') && !text.contains(char::is_control) {
+            return format!("status {} and text {text}", self.status);
+        }
         format!("status {} and text {text:?}", self.status)
     }
 

@@ -250,6 +250,26 @@ fn the_secret_is_only_replaced_if_ssh_reaches_every_member() {
 }
 
 #[test]
+fn no_second_cluster_is_founded_beside_a_stopped_one() {
+    let mut seen = stopped();
+    let blank = HostState {
+        id: 4,
+        presence: Presence::Absent,
+        ..HostState::default()
+    };
+    seen.hosts.insert("n4".into(), blank);
+    let deploy = Wish::Deploy {
+        nodes: names("n4"),
+        join: false,
+    };
+    assert!(objections(&seen, &deploy).contains("beside that of n1, n2, n3"));
+    for node in ["n1", "n2", "n3"] {
+        seen.empty(node);
+    }
+    assert_eq!(objections(&seen, &deploy), "");
+}
+
+#[test]
 fn health_is_critical_without_a_quorum_or_a_leader() {
     let state = |reachable, wiped, leader: Option<&str>| {
         let mut seen = cluster(|it| (it.reachable, it.wiped) = (names(reachable), names(wiped)));

@@ -212,6 +212,16 @@ impl Action {
 
 impl ClusterCommand {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
+        let is_health = matches!(self.action, Action::Health);
+        self.connect_and_execute(context)
+            .map_err(|error| match Exit::of_error(&error) {
+                // A monitor would take the exit code of a refusal for a state of the cluster.
+                Exit::Invalid | Exit::Unknown if is_health => anyhow::anyhow!("{error:#}"),
+                _ => error,
+            })
+    }
+
+    fn connect_and_execute(self, context: &Context) -> anyhow::Result<Exit> {
         if let Action::Backup {
             file, verify: true, ..
         } = &self.action

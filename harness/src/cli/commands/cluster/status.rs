@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
+use ordeal_operator::daemons::DaemonState;
 use ordeal_operator::health::HealthState;
 use ordeal_operator::plan::{Presence, Snapshot};
 use ordeal_operator::{Facts, Operator};
@@ -63,14 +64,12 @@ pub(super) async fn status(operator: &Operator<'_>) -> (Value, String) {
         } = facts;
         let daemon = match presence {
             Presence::Unlisted if !seen.may_be_member(name) => continue,
-            Presence::Unlisted => "not in the inventory".into(),
-            Presence::Unmanaged => "not ours".into(),
-            _ => daemon.unwrap_or_else(|| "no SSH".into()),
+            Presence::Unlisted => Err("not in the inventory".into()),
+            Presence::Unmanaged => Err("not ours".into()),
+            _ => daemon.unwrap_or_else(|| Err("no SSH".into())),
         };
-        let each = roles.iter().map(|(role, state)| format!("{role} {state}"));
-        let shown = each
-            .reduce(|all, next| all + "\n" + &next)
-            .unwrap_or_else(|| daemon.clone());
+        let shown = daemon_cell(&daemon, &roles);
+        let daemon = daemon.map_or_else(|why| why, |state| state.to_string());
         let role = role(name, &seen);
         let (gauges, version) = node.unwrap_or_else(|why| {
             if seen.is_member(name) || presence.is_up() {
@@ -112,7 +111,10 @@ pub(super) async fn status(operator: &Operator<'_>) -> (Value, String) {
                          "id": host.id, "version": version, "set_aside": set_aside}),
         );
         if let Some(row) = rows.last_mut().filter(|_| !roles.is_empty()) {
-            row["roles"] = Value::from_iter(roles);
+            row["roles"] = roles
+                .into_iter()
+                .map(|(role, state)| (role, state.to_string()))
+                .collect();
         }
     }
     fit(&mut table, &OPTIONAL);
@@ -122,6 +124,15 @@ pub(super) async fn status(operator: &Operator<'_>) -> (Value, String) {
     let result = json!({"cluster": operator.cluster.name, "system": system.name,
                         "leader": seen.leader, "nodes": rows, "notes": notes});
     (result, format!("{table}\n\n{}", notes.join("\n")))
+}
+
+/// The state of a node's daemon, or of each of its roles.
+fn daemon_cell(daemon: &Result<DaemonState, String>, roles: &[(String, DaemonState)]) -> String {
+    let each = roles
+        .iter()
+        .map(|(role, state)| format!("{role} {}", state.labelled()));
+    each.reduce(|all, next| all + "\n" + &next)
+        .unwrap_or_else(|| daemon.clone().map_or_else(|why| why, DaemonState::labelled))
 }
 
 /// The leader and the members.
