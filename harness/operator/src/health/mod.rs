@@ -116,21 +116,28 @@ fn unknown<'a>(seen: &Snapshot, now: &'a Configuration) -> Vec<&'a String> {
 }
 
 impl Operator<'_> {
-    pub async fn health(&self, seen: &Snapshot) -> anyhow::Result<Health> {
-        let (mut health, nodes) = if seen.system.has_members {
-            let nodes =
-                seen.nodes(|node, host| seen.is_member(node) && host.responds && !host.is_foreign);
-            let mut health = Health::of_members(seen);
-            health.unchecked = self.missing_evidence(seen);
-            (health, nodes)
+    /// Adds the proof by commit to the snapshot, and judges the cluster.
+    pub async fn health(&self, seen: &mut Snapshot) -> anyhow::Result<Health> {
+        let nodes = if seen.system.has_members {
+            seen.nodes(|node, host| seen.is_member(node) && host.responds && !host.is_foreign)
         } else {
-            (self.readiness(seen).await?, seen.started())
+            seen.started()
         };
+        // These come first, because the replicas apply the entry of the proof at different moments.
         let (replicas, certificates, configuration) = tokio::join!(
             self.compare_replicas(&nodes),
             self.check_certificates(&nodes),
             self.check_configuration(seen)
         );
+        let mut health = if seen.system.has_members {
+            Box::pin(self.add_proof(seen)).await;
+            Health {
+                unchecked: self.missing_evidence(seen),
+                ..Health::of_members(seen)
+            }
+        } else {
+            self.readiness(seen).await?
+        };
         health.merge(replicas);
         health.merge(certificates);
         health.merge(configuration);

@@ -86,13 +86,13 @@ struct Proof {
 
 impl Operator<'_> {
     /// Like [`snapshot`](Self::snapshot), with the proof by commit.
-    pub async fn proven_snapshot(&self) -> Snapshot {
+    pub(crate) async fn proven_snapshot(&self) -> Snapshot {
         let mut seen = self.snapshot().await;
         Box::pin(self.add_proof(&mut seen)).await;
         seen
     }
 
-    async fn add_proof(&self, seen: &mut Snapshot) {
+    pub(crate) async fn add_proof(&self, seen: &mut Snapshot) {
         let may_commit = seen.has_quorum() && (seen.leader.is_some() || !seen.system.has_leader);
         let (Some(now), Some(members)) = (&seen.members, &self.members) else {
             return;

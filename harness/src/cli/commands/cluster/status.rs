@@ -167,8 +167,8 @@ fn role(node: &str, seen: &Snapshot) -> &'static str {
 
 /// Prints the health of the cluster, for scripts. The exit code follows the convention of Nagios.
 pub(super) async fn health(context: &Context, operator: &Operator<'_>) -> anyhow::Result<Exit> {
-    let seen = operator.proven_snapshot().await;
-    let mut health = operator.health(&seen).await?;
+    let mut seen = operator.snapshot().await;
+    let mut health = operator.health(&mut seen).await?;
     if seen.system.has_members {
         let may_be_displaced = health.state != HealthState::Healthy;
         health
