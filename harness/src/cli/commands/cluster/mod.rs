@@ -30,9 +30,7 @@ use status::{health, status};
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  \
     ordeal cluster deploy n1 n2 n3         create a cluster on three hosts\n  \
-    ordeal cluster deploy --system etcd --set election_ms=1000\n  \
     ordeal cluster status\n  \
-    ordeal cluster backup friday.tgz       raft-node only, like restore and recover\n  \
     ordeal cluster restore friday.tgz      to one host; then the others join\n  \
     ordeal cluster recover n2 --force      continue with one survivor after losing a majority\n\n\
     Commands that would lose the quorum are refused; use --force to override.\n\
@@ -91,7 +89,9 @@ enum Action {
         #[arg(long)]
         file: bool,
     },
-    /// Install a system on hosts and start it. --force deletes old data, --join sets it aside
+    /// Install and start a system. --force deletes old data, --join sets it aside
+    #[command(after_help = "Examples:\n  ordeal cluster deploy n1 n2 n3\n  \
+        ordeal cluster deploy --system etcd --set election_ms=1000")]
     Deploy {
         /// The nodes [default: all]
         nodes: Vec<String>,
@@ -135,7 +135,7 @@ enum Action {
         #[arg(long, value_name = "TIME", default_value = "20s", env = "ORDEAL_UPGRADE_WATCH", value_parser = humantime::parse_duration)]
         watch: Duration,
     },
-    /// Change and record parameters or the system file, and restart the nodes, one at a time
+    /// Change parameters or the system file, and restart the nodes, one at a time
     #[command(
         after_help = "Examples:\n  ordeal cluster configure --set prefer=n1 --dry-run\n  \
         ordeal cluster configure --system mine.yaml\n  \
@@ -167,7 +167,7 @@ enum Action {
         #[arg(long, conflicts_with = "node")]
         verify: bool,
     },
-    /// Create a cluster from a backup, with one node that others then join (raft-node only)
+    /// Create a cluster of one node from a backup; others then join (raft-node only)
     Restore {
         /// The backup
         file: PathBuf,
