@@ -72,11 +72,11 @@ pub fn check(history: &History, options: &Options) -> Report {
     let level = options.named_level();
     let report = timed(history, options, || {
         if options.model != models::AUTOMATIC {
-            return pipeline::narrowing::check(history, options);
+            return pipeline::narrowing::check(history, &options.with_stated(history));
         }
         match pipeline::choice::choose(history, options.model.has_levels(), level) {
             Ok(model) => {
-                let mut options = options.with_model(model);
+                let mut options = options.with_model(model).with_stated(history);
                 if let Some(level) = level {
                     options.set_level(level);
                 }
@@ -93,7 +93,7 @@ pub fn check(history: &History, options: &Options) -> Report {
         Some(level) => level.judge(report),
         None => report,
     };
-    pipeline::questions::mention(history, options, &mut report);
+    pipeline::questions::mention(history, &options.with_stated(history), &mut report);
     pipeline::sources::add(history, &mut report);
     report
 }

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::glossary;
 use crate::history::entry::{Entry, entries};
-use crate::history::{Doubt, Extent, History, Outcome, ValueId};
+use crate::history::{Extent, History, Outcome, Subject, ValueId};
 use crate::integer;
 use crate::model::initial::Initial;
 use crate::model::options::Options;
@@ -180,7 +180,7 @@ impl Tally<'_> {
 
     /// True if the recording does not show which of two operations began first.
     pub(crate) fn began_together(&self, one: &Entry, other: &Entry) -> bool {
-        self.history.has_doubt(Doubt::Ties)
+        self.history.is_open(&Subject::Ties)
             && one.process != other.process
             && self.time_ns(one.invoked) == self.time_ns(other.invoked)
     }

@@ -131,10 +131,10 @@ fn write_and_read(fields: [&Value; 4]) -> Report {
 
 #[test]
 fn an_answer_in_an_unknown_field_is_not_a_violation() {
-    let (value, result) = (json!({"value": 1}), json!({"result": 1}));
-    let report = write_and_read([&value, &value, &result, &result]);
+    let (value, seen) = (json!({"value": 1}), json!({"seen": 1}));
+    let report = write_and_read([&value, &value, &seen, &seen]);
     assert_eq!(report.verdict, Verdict::Unknown);
-    assert!(report.reason.unwrap().contains("`result`"));
+    assert!(report.reason.unwrap().contains("`seen`"));
 }
 
 #[test]

@@ -64,11 +64,11 @@ pub(super) fn unit_of_name(field: &str) -> Option<i128> {
 }
 
 /// Records an unknown field of the next op, and the times within it.
-pub(super) fn keep_field(history: &mut History, field: &str, value: &Value) {
-    history.ignore_field(field, value);
+pub(super) fn keep_field(history: &mut History, field: &str, value: &Value, is_needed: bool) {
+    history.ignore_field(field, value, is_needed);
     let inner = value.as_object().into_iter().flatten();
     for (name, value) in inner.filter(|it| may_be_time(it.0)) {
-        history.ignore_field(&format!("{field}.{name}"), value);
+        history.ignore_field(&format!("{field}.{name}"), value, false);
     }
 }
 

@@ -4,6 +4,7 @@
 //! [`read_file`] and [`Writer`] handle files. [`History::calls`] pairs invocations with
 //! completions.
 
+pub(crate) mod ambiguity;
 mod calls;
 pub(crate) mod clock;
 mod columns;
@@ -16,12 +17,12 @@ pub(crate) mod mapping;
 mod op;
 pub(crate) mod operation;
 pub(crate) mod order;
-pub(crate) mod question;
 pub(crate) mod steps;
 mod values;
 
+pub(crate) use ambiguity::Subject;
 pub use calls::{Call, Calls, Outcome};
-pub(crate) use columns::{Doubt, Extent, Marks, TimeUnit};
+pub(crate) use columns::{Extent, Marks, TimeUnit};
 pub use columns::{History, Row};
 use error::Unexpected;
 pub use error::{HistoryError, ReadError};

@@ -9,18 +9,19 @@
 //! have overlapped.
 //!
 //! Any other file keeps its order. If its times give another one, clients may have written their lines late, or
-//! their clocks may differ. That is a [`Doubt`], and so is the order of ops that have the same time.
+//! their clocks may differ. That is [left open](Subject), and so is the order of ops that have the same time.
 
 use hashbrown::{HashMap, HashSet};
 
-use super::columns::{Doubt, History, Row, TimeUnit};
+use super::ambiguity::Subject;
+use super::columns::{History, Row, TimeUnit};
 use super::op::{Process, Type};
 use crate::sort::{Sort, positions_by_time};
 
 /// The history in the order in which its ops happened.
 pub(super) fn in_order(mut history: History) -> History {
-    history.restore_doubts();
-    if history.timing.is_sorted || history.has_doubt(Doubt::Ties) {
+    history.restore_marks();
+    if history.timing.is_sorted || history.is_open(&Subject::Ties) {
         return history;
     }
     if let Some(rows) = order_of_indexes(&history) {
@@ -43,7 +44,7 @@ pub(super) fn in_order(mut history: History) -> History {
             && times.first() != times.last()
             && has_ties(&history)
         {
-            history.doubt(Doubt::Ties);
+            history.leave_open(Subject::Ties);
         }
         return history;
     }
@@ -62,7 +63,7 @@ pub(super) fn in_order(mut history: History) -> History {
             history.doubt_order(why.to_owned());
         }
         if !client_rows(&history).is_sorted_by_key(|op| op.time) && !is_clock_set_back(&history) {
-            history.doubt(Doubt::Order);
+            history.leave_open(Subject::Order);
         }
         return history;
     }
@@ -135,7 +136,7 @@ pub(crate) fn sort_by_time(history: &mut History, renumber: bool) {
     };
     history.timing.is_sorted = true;
     if has_ties {
-        history.doubt(Doubt::Ties);
+        history.leave_open(Subject::Ties);
     }
 }
 

@@ -20,12 +20,15 @@ use std::time::Instant;
 use serde_json::{Map, Value};
 
 use crate::history::mapping::is_explained;
-use crate::history::{History, Mapping, Marks, Process, ReadError, ReadOptions, Type};
+use crate::history::{
+    Format, History, Mapping, Marks, Process, ReadError, ReadOptions, Subject, Type,
+};
 use crate::model::Model;
 use crate::model::options::Options;
 use crate::models::AUTOMATIC;
 use crate::pipeline::choice;
 use crate::pipeline::evidence::Evidence;
+use crate::pipeline::misread::has_key_and_answer;
 use crate::report::{Report, Verdict};
 use buckets::Buckets;
 use router::Router;
@@ -135,7 +138,10 @@ impl Dropped {
     fn collect(&mut self, part: &History) {
         let fields = part.ignored_fields().chain(self.field.as_deref());
         self.field = fields.min_by_key(|it| is_explained(it)).map(str::to_owned);
-        self.marks.collect(part);
+        // Only all buckets together show whether a lost field may have the keys or the answers.
+        let mut losses = part.losses(Format::Blocks);
+        losses.retain(|it| !matches!(it, Subject::Lost(_)));
+        self.marks.collect(part, losses);
     }
 }
 
@@ -256,7 +262,11 @@ fn check_buckets(
                 is_free_form = history.origin().is_free_form;
                 task.options.budget.memory_bytes = budget.memory_bytes.saturating_sub(held as u64);
                 let report = task.check(&history, deadline);
-                evidence.add(&model, &history, &task.options.initial);
+                evidence.add(
+                    &model,
+                    &history,
+                    &task.options.with_stated(&history).initial,
+                );
                 if crosses_keys.is_none() {
                     crosses_keys = unknown_with_argument(&model, &history, &report);
                 }
@@ -302,21 +312,6 @@ fn unknown_with_argument(model: &Model, history: &History, report: &Report) -> O
     let mut others = report.not_understood.iter();
     let found = others.find(|it| !model.understands(&it.f) && has_argument(&it.f));
     found.map(|it| it.f.clone())
-}
-
-/// True if an operation has read a value from a key. Otherwise the real keys or answers may be in
-/// an unknown field, which buckets do not keep.
-fn has_key_and_answer(model: &Model, history: &History) -> bool {
-    let mut completions = history.rows().filter(|op| op.type_ == Type::Ok);
-    history.rows().any(|op| !op.key.is_null())
-        && completions.any(|op| {
-            let Some(operation) = model.operation(op.f).filter(|it| it.answer.has_data()) else {
-                return false;
-            };
-            let answer = history.values().value(op.value);
-            let data = operation.answer.data(&answer, true);
-            data.iter().any(|datum| !datum.is_null())
-        })
 }
 
 /// Merges in the report on other keys. The first report with the worst verdict gives the

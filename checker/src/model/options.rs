@@ -7,6 +7,7 @@ use serde_json::Value;
 use super::Model;
 pub use super::level::Level;
 use crate::budget::Budget;
+use crate::history::History;
 
 /// How to check a history.
 ///
@@ -132,6 +133,18 @@ impl Options {
             },
             ..self.clone()
         }
+    }
+
+    /// The same options, with what a file or its mapping states where they have their defaults.
+    pub(crate) fn with_stated(&self, history: &History) -> Self {
+        let stated = &history.origin().stated;
+        let mut options = self.clone();
+        // A model that takes no initial value begins empty.
+        let is_empty = matches!(&*stated.initial.to_string(), "[]" | "{}" | "\"\"");
+        if options.initial.is_null() && !(is_empty && self.model.initial_format().is_none()) {
+            options.initial.clone_from(&stated.initial);
+        }
+        options
     }
 
     /// The same options with the time that is left of a check that began at `started`.

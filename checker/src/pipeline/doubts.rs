@@ -1,4 +1,4 @@
-//! A verdict must not rest on a guess about the recording. For each [`Doubt`], the history is also checked in
+//! A verdict must not rest on a guess about the recording. For each [`Subject`], the history is also checked in
 //! its other reading, and the verdict is unknown if the two differ.
 
 use std::borrow::Cow;
@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 
 use super::{key_words, questions, value_field};
+use crate::history::ambiguity::quoted;
 use crate::history::mapping::odd_conditions;
-use crate::history::question::quoted;
-use crate::history::{Doubt, History, Process, Type, ValueId, name, order};
+use crate::history::{History, Process, Subject, Type, ValueId, name, order};
 use crate::model::custom::Call;
 use crate::model::link::Custom;
 use crate::model::options::{Level, Options};
@@ -43,16 +43,18 @@ pub(super) fn check(
     {
         return withdrawn(report, &reason);
     }
-    if history.has_doubt(Doubt::Conditions) && report.verdict == Verdict::Valid {
+    if history.is_open(&Subject::Conditions) && report.verdict == Verdict::Valid {
         return withdrawn(
             report,
             "no violation was found, but the conditions of some writes were not checked",
         );
     }
-    if history.has_doubt(Doubt::Clocks) && report.verdict == Verdict::Valid && uses_order(options) {
+    if history.is_open(&Subject::Clocks) && report.verdict == Verdict::Valid && uses_order(options)
+    {
         return withdrawn(report, &two_clocks(history));
     }
-    if !history.has_doubt(Doubt::Clients) || !depends_on_clients(history, options, report.verdict) {
+    if !history.is_open(&Subject::Clients) || !depends_on_clients(history, options, report.verdict)
+    {
         return report;
     }
     withdrawn(
@@ -114,7 +116,7 @@ fn placeholder_in_condition(
 
 fn check_order(history: &History, check: Check) -> Report {
     let report = check(history);
-    if !history.has_doubt(Doubt::Order) || report.verdict == Verdict::Unknown {
+    if !history.is_open(&Subject::Order) || report.verdict == Verdict::Unknown {
         return report;
     }
     let mut sorted = history.clone();
@@ -184,7 +186,9 @@ fn needs_its_processes(history: &History, options: &Options) -> bool {
 
 fn check_ties(history: &History, options: &Options, check: Check) -> Report {
     let report = check(history);
-    if !history.has_doubt(Doubt::Ties) || report.verdict != Verdict::Invalid || !uses_order(options)
+    if !history.is_open(&Subject::Ties)
+        || report.verdict != Verdict::Invalid
+        || !uses_order(options)
     {
         return report;
     }

@@ -7,7 +7,7 @@ use hashbrown::HashMap;
 use serde_json::Value;
 
 use crate::history::entry::entries;
-use crate::history::{Doubt, History, name};
+use crate::history::{History, Subject, name};
 use crate::model::InitialHint;
 use crate::model::operation::is_read;
 use crate::model::options::Options;
@@ -61,7 +61,7 @@ pub(super) fn suggest(history: &History, options: &Options, mut report: Report) 
         ..options.clone()
     };
     let verdict = (model.check)(history, &again).map(|report| report.verdict);
-    if history.has_doubt(Doubt::Zeros)
+    if history.is_open(&Subject::Zeros)
         && (initial == 0 || initial == "")
         && verdict != Ok(Verdict::Invalid)
     {

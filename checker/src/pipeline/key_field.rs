@@ -8,10 +8,10 @@ use hashbrown::{HashMap, HashSet};
 use serde_json::Value;
 
 use super::key_words::Words;
-use crate::history::mapping::accesses::written_value;
+use crate::history::ambiguity::{ADVICE, quoted};
+use crate::history::mapping::accesses::{invocations, splits_a_key, written_value};
 use crate::history::mapping::{Kind, is_explained, is_named_like_a_key};
-use crate::history::question::{ADVICE, quoted};
-use crate::history::{History, NODE_FIELDS, Process, Type, ValueId, name};
+use crate::history::{History, NODE_FIELDS, Type, ValueId, name};
 use crate::model::options::Options;
 use crate::report::{Report, Verdict};
 
@@ -31,19 +31,19 @@ pub(super) fn check_again(history: &History, options: &Options, mut report: Repo
         return report;
     }
     let has_keys = history.key_column().iter().any(|key| !key.is_null());
-    if has_keys && !is_free_form {
-        return report;
-    }
     let is_invalid = report.verdict == Verdict::Invalid;
     let reads_values =
         is_of_registers && !history.functions().iter().any(|f| f.ends_with("append"));
     let is_suspect = |field: &&str| {
         let is_named = is_named_like_a_key(field);
-        if !is_free_form {
-            return (is_invalid || is_named) && !names_the_nodes(history, field);
+        if !is_free_form && (!has_keys || !(is_named || reads_values)) {
+            return !has_keys && (is_invalid || is_named) && !names_the_nodes(history, field);
         }
         let is_id = !has_keys && field.eq_ignore_ascii_case("id");
-        if is_explained(field) || !(is_invalid || is_named || is_id || reads_values) {
+        if is_explained(field)
+            || names_the_nodes(history, field)
+            || !(is_invalid || is_named || is_id || reads_values)
+        {
             return false;
         }
         let column = history.ignored_column(field);
@@ -130,8 +130,7 @@ fn field_with_key_inside<'a>(history: &'a History, options: &Options) -> Option<
     };
     let words = Words::of(history);
     let mut candidates = words.possible_keys();
-    let found = candidates.find_map(|(field, column)| removes_violation(column).then_some(field));
-    found.or(history.origin().lost_field.as_deref())
+    candidates.find_map(|(field, column)| removes_violation(column).then_some(field))
 }
 
 fn reason(history: &History, fields: &[&str], verdict: &str) -> String {
@@ -192,12 +191,6 @@ fn keyed(history: &History, columns: impl IntoIterator<Item = Vec<ValueId>>) -> 
     keyed
 }
 
-fn invocations(history: &History) -> impl Iterator<Item = usize> {
-    let rows = history.rows().enumerate();
-    rows.filter(|(_, op)| op.type_ == Type::Invoke && op.process != Process::Nemesis)
-        .map(|it| it.0)
-}
-
 /// True if a field has another name for `node`, and no operation has a node that differs from it.
 fn names_the_nodes(history: &History, field: &str) -> bool {
     if !NODE_FIELDS.contains(&field) {
@@ -208,18 +201,6 @@ fn names_the_nodes(history: &History, field: &str) -> bool {
     invocations(history)
         .filter(|&row| !column[row].is_null())
         .all(|row| history.node(row).map(text) == Some(text(column[row])))
-}
-
-/// True if two operations on one key differ in a field.
-fn splits_a_key(history: &History, column: &[ValueId]) -> bool {
-    let mut by_key = HashMap::new();
-    column.iter().any(|it| *it != column[0])
-        && invocations(history).any(|row| {
-            *by_key
-                .entry(history.key_column()[row])
-                .or_insert(column[row])
-                != column[row]
-        })
 }
 
 /// False for the IDs of operations.

@@ -5,16 +5,37 @@
 
 use serde_json::Value;
 
-use crate::history::{Call, History, NODE_FIELDS, Outcome, Process, Type, ValueId};
+use crate::history::{Call, History, NODE_FIELDS, Outcome, Process, Subject, Type, ValueId};
 use crate::model::confirmation::{changes, kind};
 use crate::model::{Model, Operation};
 
-/// The reason for an unknown verdict if a part of the recording was not read.
-pub(super) fn incomplete(history: &History) -> Option<String> {
-    let what = history.unread()?;
-    Some(format!(
-        "{what} is not understood, and may change the verdict: remove it if it does not matter"
-    ))
+/// The reason for an unknown verdict if a part of the recording was not read, or is missing from a copy.
+pub(super) fn incomplete(model: &Model, history: &History, is_invalid: bool) -> Option<String> {
+    history.ambiguities().iter().find_map(|subject| match subject {
+        Subject::Unread(what, _) => Some(format!(
+            "{what} is not understood, and may change the verdict: remove it if it does not matter"
+        )),
+        Subject::Lost(field) if is_invalid && !has_key_and_answer(model, history) => Some(format!(
+            "the original's field {field:?}, which this copy lacks, may have the keys or the answers: name it in a \
+             mapping, if only as `ignore`, and convert the original again"
+        )),
+        _ => None,
+    })
+}
+
+/// True if an operation has read a value from a key. Otherwise the real keys or answers may be in
+/// an unknown field.
+pub(crate) fn has_key_and_answer(model: &Model, history: &History) -> bool {
+    let mut completions = history.rows().filter(|op| op.type_ == Type::Ok);
+    history.rows().any(|op| !op.key.is_null())
+        && completions.any(|op| {
+            let Some(operation) = model.operation(op.f).filter(|it| it.answer.has_data()) else {
+                return false;
+            };
+            let answer = history.values().value(op.value);
+            let data = operation.answer.data(&answer, true);
+            data.iter().any(|datum| !datum.is_null())
+        })
 }
 
 /// The reason for an unknown verdict if no write has a value.

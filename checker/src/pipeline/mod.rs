@@ -29,7 +29,7 @@ mod excerpt;
 mod initial;
 mod key_field;
 mod key_words;
-mod misread;
+pub(crate) mod misread;
 pub(crate) mod narrowing;
 pub(crate) mod questions;
 pub(crate) mod sources;
@@ -72,7 +72,7 @@ fn check_reading(history: &History, options: &Options) -> Report {
     {
         blame::add(&mut report);
     }
-    match misread::incomplete(history) {
+    match misread::incomplete(&options.model, history, report.verdict == Verdict::Invalid) {
         Some(reason) => {
             let figures = report.figures;
             Report {

@@ -9,8 +9,8 @@ use hashbrown::{HashMap, HashSet};
 use serde_json::{Value, json};
 
 use super::conventions;
+use crate::history::ambiguity::{ADVICE, Outcomes, Question};
 use crate::history::mapping::{Kind, odd_answers, odd_answers_besides};
-use crate::history::question::{ADVICE, Outcomes, Question};
 use crate::history::{History, Type, ValueId};
 use crate::model::Model;
 use crate::model::options::Options;

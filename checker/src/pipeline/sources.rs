@@ -1,4 +1,5 @@
-//! Relates a report to the user's file: the lines of its proof, and the operations of unknown outcome.
+//! Relates a report to the user's file: the fields that were ignored, the lines of its proof, and the operations of
+//! unknown outcome.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -13,6 +14,15 @@ use crate::report::{Report, Verdict};
 const ERRORS_MAX: usize = 20;
 
 pub(crate) fn add(history: &History, report: &mut Report) {
+    let ignored: Vec<Value> = history.unused_fields().map(Value::from).collect();
+    if !ignored.is_empty() {
+        let names: Vec<String> = ignored.iter().map(Value::to_string).collect();
+        report.notes.push(format!(
+            "ignored the fields that were not recognised: {}",
+            names.join(", ")
+        ));
+        report.details["ignored_fields"] = ignored.into();
+    }
     if !history.has_lines() {
         return;
     }

@@ -5,10 +5,10 @@ use serde_json::Value;
 
 use super::key_field::POSSIBLE_KEYS;
 use super::questions::{QUESTIONS, is_initial};
+use crate::history::ambiguity::{ADVICE, quoted};
 use crate::history::mapping::accesses::{self, ReadOrWrite, accesses, written_value};
 use crate::history::mapping::{Kind, is_explained};
 use crate::history::operation::abridged;
-use crate::history::question::{ADVICE, quoted};
 use crate::history::{History, Process, Type, ValueId, name};
 use crate::model::Model;
 use crate::model::options::Options;

@@ -67,3 +67,34 @@ fn blocks_have_no_verdict_without_a_field_that_may_be_the_key() {
     assert_eq!(verdicts("key", "y", 1), [Valid, Valid]);
     assert_eq!(verdicts("key", "y", 2), [Invalid, Invalid]);
 }
+
+#[test]
+fn a_copy_keeps_the_initial_value_and_the_list_of_ignored_fields() {
+    let original = read_text(
+        r#"{"seed":3,"initial":40,"log":[{"op":"read","value":40,"start":1,"end":2},
+           {"op":"write","value":1,"start":3,"end":4},{"op":"read","value":1,"start":5,"end":6}]}"#,
+    );
+    for format in [Format::Jsonl, Format::Edn, Format::Blocks] {
+        let report = check(&copy(&original, format), &Options::default());
+        assert_eq!(report.verdict, Verdict::Valid, "{format:?}");
+        assert_eq!(report.details["ignored_fields"], json!(["seed"]));
+    }
+}
+
+#[test]
+fn blocks_prove_no_violation_without_a_field_that_may_have_the_answers() {
+    let original = read_text(
+        r#"{"process":0,"type":"invoke","f":"write","key":"x","value":1}
+           {"process":0,"type":"ok","f":"write","key":"x","value":1}
+           {"process":0,"type":"invoke","f":"read","key":"x"}
+           {"process":0,"type":"ok","f":"read","key":"x","seen":1}"#,
+    );
+    let report = check(&copy(&original, Format::Blocks), &Options::default());
+    assert_eq!(report.verdict, Verdict::Unknown);
+    assert!(
+        report
+            .reason
+            .unwrap()
+            .contains("\"seen\", which this copy lacks")
+    );
+}

@@ -355,16 +355,20 @@ fn values_in_an_unknown_field_give_no_verdict() {
     let line = |type_, f, field: &str| {
         format!(r#"{{"process":0,"type":"{type_}","f":"{f}",{field}}}"#) + "\n"
     };
-    let write = line("invoke", "write", r#""args":1"#) + &line("ok", "write", r#""args":1"#);
-    let read = line("invoke", "read", r#""args":null"#) + &line("ok", "read", r#""result":2"#);
+    let write = line("invoke", "write", r#""sent":1"#) + &line("ok", "write", r#""sent":1"#);
+    let read = line("invoke", "read", r#""sent":null"#) + &line("ok", "read", r#""seen":2"#);
     let report = check_text(&(write.clone() + &read));
     assert_misread(
         &report,
-        &["none of the 1 operations that write has a value", "args"],
+        &["none of the 1 operations that write has a value", "sent"],
     );
-    let report = check_text(&(write.replace("args", "value") + &read));
-    assert_misread(&report, &["no operation has read a value", "result"]);
-    let flagged = write.replace("args", "value") + &read.replace("result", "final?");
+    let report = check_text(&(write.replace("sent", "value") + &read));
+    assert_misread(&report, &["no operation has read a value", "seen"]);
+    let known = (write.clone() + &read)
+        .replace("sent", "args")
+        .replace("seen", "result");
+    assert_eq!(check_text(&known).verdict, Verdict::Invalid);
+    let flagged = write.replace("sent", "value") + &read.replace("seen", "final?");
     assert_eq!(check_text(&flagged).verdict, Verdict::Invalid);
 }
 

@@ -1,35 +1,11 @@
 //! What a history knows about its recording besides the ops: notes, unknown fields, and how far its
 //! times can be trusted.
 
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{History, Sparse};
+use crate::history::ambiguity::Subject;
 use crate::history::values::ValueId;
-
-/// Something that a recording leaves open. A verdict must hold whichever way it was meant.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Doubt {
-    /// The clients are unknown, so operations have processes of their own.
-    Clients,
-    /// The ops are in the order of the file, and their times give another one.
-    Order,
-    /// Ops with the same time are in no known order.
-    Ties,
-    /// Only in copies of version 0.2: an `info` with the value `false` may also be a failure, or an answer.
-    Failures,
-    /// The starts and the ends seem to be from different clocks.
-    Clocks,
-    /// A read of `0` or `""` may have found no value.
-    Zeros,
-    /// The durations are multiples of so many nanoseconds, and may have been rounded down.
-    Durations(u64),
-    /// The same for the starts or the ends to which finer durations were added.
-    Times(u64),
-    /// The conditions of some writes were left out. A violation stands without them, but `valid` does not.
-    Conditions,
-}
 
 /// How the times and the order of a history were obtained.
 #[derive(Clone, Debug, Default)]
@@ -103,7 +79,7 @@ impl History {
     }
 
     /// The first unrecognized field with a value that is left out when a copy is read.
-    pub(super) fn field_with_large_values(&self) -> Option<&str> {
+    pub(in crate::history) fn field_with_large_values(&self) -> Option<&str> {
         let is_large = |id: &ValueId| {
             let json = self.values.json_bytes(*id).unwrap_or_default();
             json.len() > LENGTH_MAX + 2 || matches!(json, [b'{' | b'[', ..])
@@ -113,41 +89,61 @@ impl History {
         Some(name)
     }
 
+    /// The unknown fields that a verdict and a copy list: all but the marks of final reads, which models know.
+    pub(crate) fn unused_fields(&self) -> impl Iterator<Item = &str> {
+        self.ignored_fields().filter(|it| !it.starts_with("final"))
+    }
+
+    /// The unknown fields of which some op has a value.
+    pub(in crate::history) fn fields_with_values(&self) -> impl Iterator<Item = &str> {
+        let fields = self.ignored_fields.iter();
+        fields.filter(|it| !it.1.rows.is_empty()).map(|it| &*it.0)
+    }
+
     /// Records an unrecognized field of the next op. As many names are kept as a copy of any log can have.
-    pub(in crate::history) fn ignore_field(&mut self, name: &str, value: &Value) {
-        let known = self.ignored_fields.iter().position(|(it, _)| it == name);
-        let at = known.unwrap_or(self.ignored_fields.len());
-        if at >= FIELDS_MAX {
+    /// Unless it `is_needed`, a value other than a number or a short text is only kept as null.
+    pub(in crate::history) fn ignore_field(&mut self, name: &str, value: &Value, is_needed: bool) {
+        if self.ignored_fields.len() >= FIELDS_MAX && self.ignored_fields().all(|it| it != name) {
             return;
         }
-        if known.is_none() {
-            self.ignored_fields
-                .push((name.to_owned(), Sparse::default()));
-        }
-        if value.is_number() || value.as_str().is_some_and(|text| text.len() <= LENGTH_MAX) {
+        let field = self.add_ignored_field(name);
+        let is_short = value.is_number() || value.as_str().is_some_and(|it| it.len() <= LENGTH_MAX);
+        if is_short || (is_needed && !value.is_null()) {
             let value = self.values.intern(value);
-            self.ignored_fields[at].1.push(self.time.len(), value);
+            self.keep_value(field, self.len(), value);
         } else if ![Value::Null, Value::Bool(false), Value::Array(Vec::new())].contains(value) {
-            self.ignored_fields[at]
-                .1
-                .push(self.time.len(), ValueId::NULL);
+            self.keep_value(field, self.len(), ValueId::NULL);
         }
     }
 
     /// Copies the notes, the names of ignored fields, the lack of real time, and the restart.
     pub(in crate::history) fn with_metadata_of(mut self, other: &History) -> History {
-        self.notes.extend(other.notes.iter().cloned());
         let names = other
             .ignored_fields()
             .map(|name| (name.to_owned(), Sparse::default()));
         self.ignored_fields.extend(names);
+        self.adopt_metadata(other, &[]);
+        self
+    }
+
+    /// Copies all that another history knows about the recording. If both have the same rows, that can include unknown `fields`.
+    pub(in crate::history) fn adopt_metadata(&mut self, other: &History, fields: &[&str]) {
+        for name in fields {
+            if self.ignored_fields().any(|it| it == *name) {
+                continue;
+            }
+            let field = self.add_ignored_field(name);
+            for (row, value) in other.values_of_field(name) {
+                let value = self.values.intern(&value);
+                self.keep_value(field, row, value);
+            }
+        }
+        self.notes.extend(other.notes.iter().cloned());
         self.is_without_real_time |= other.is_without_real_time;
         self.restart = other.restart;
         self.origin.clone_from(&other.origin);
-        self.doubts.clone_from(&other.doubts);
+        self.ambiguities.clone_from(&other.ambiguities);
         self.timing.clone_from(&other.timing);
-        self.unread.clone_from(&other.unread);
-        self
     }
 
     /// Adds a note if time runs backwards.
@@ -172,39 +168,35 @@ impl History {
         }
     }
 
-    pub(in crate::history) fn doubt(&mut self, doubt: Doubt) {
-        if !self.has_doubt(doubt) {
-            self.doubts.push(doubt);
+    pub(in crate::history) fn leave_open(&mut self, subject: Subject) {
+        if !self.is_open(&subject) {
+            self.ambiguities.push(subject);
         }
     }
 
-    pub(crate) fn has_doubt(&self, doubt: Doubt) -> bool {
-        self.doubts.contains(&doubt)
+    pub(crate) fn is_open(&self, subject: &Subject) -> bool {
+        self.ambiguities.contains(subject)
     }
 
-    /// The ticks of [`Doubt::Times`] and of [`Doubt::Durations`], or 0.
+    /// What the recording leaves open, besides the outcomes in [`History::open_rows`].
+    pub(crate) fn ambiguities(&self) -> &[Subject] {
+        &self.ambiguities
+    }
+
+    /// The ticks of [`Subject::Times`] and of [`Subject::Durations`], or 0.
     pub(crate) fn rounding_ns(&self) -> (u64, u64) {
-        self.doubts
-            .iter()
-            .fold((0, 0), |(times, durations), doubt| match *doubt {
-                Doubt::Times(tick_ns) => (tick_ns, durations),
-                Doubt::Durations(tick_ns) => (times, tick_ns),
-                _ => (times, durations),
-            })
+        let subjects = self.ambiguities.iter();
+        subjects.fold((0, 0), |(times, durations), subject| match *subject {
+            Subject::Times(tick_ns) => (tick_ns, durations),
+            Subject::Durations(tick_ns) => (times, tick_ns),
+            _ => (times, durations),
+        })
     }
 
     /// Why the history is without real time.
     pub(crate) fn why_without_real_time(&self) -> &str {
         let doubt = self.timing.doubt.as_deref();
         doubt.unwrap_or("the recording has no times")
-    }
-
-    /// Records a part of the recording that was not understood, so that there can be no verdict.
-    pub(in crate::history) fn add_unread(&mut self, what: String) {
-        match self.unread {
-            None => self.unread = Some(what),
-            Some(_) => self.note(format!("{what} is not understood either")),
-        }
     }
 
     /// The unknown fields of an op that a copy keeps: all but those that would clash with its numbers or

@@ -9,13 +9,14 @@ use std::sync::{Arc, OnceLock};
 
 use serde_json::Value;
 
+use super::ambiguity::Subject;
 use super::error::Unexpected;
 use super::op::{Op, Process, Type};
 use super::values::{ValueId, Values, name};
 pub(crate) use marks::Marks;
 pub(super) use metadata::FIELDS_MAX;
+pub(crate) use metadata::TimeUnit;
 use metadata::Timing;
-pub(crate) use metadata::{Doubt, TimeUnit};
 use origin::Origin;
 pub(super) use origin::locate;
 use sparse::Sparse;
@@ -59,9 +60,7 @@ pub struct History {
     restart: Option<(usize, u64)>,
     pub(crate) extent: Extent,
     pub(crate) timing: Timing,
-    doubts: Vec<Doubt>,
-    /// The first part of the recording that was not understood, and may change the verdict.
-    unread: Option<String>,
+    ambiguities: Vec<Subject>,
     /// A by-product of pairing the ops: see [`History::may_answer`].
     pub(super) answering: OnceLock<u64>,
 }
@@ -193,7 +192,9 @@ impl History {
         for (at, (_, field)) in fields.into_iter().zip(&other.ignored_fields) {
             self.ignored_fields[at].1.append(field, first, &id);
         }
-        other.doubts.iter().for_each(|&it| self.doubt(it));
+        for subject in &other.ambiguities {
+            self.leave_open(subject.clone());
+        }
         for &row in [0].iter().chain(&other.index.rows) {
             self.set_index(first + row as usize, other.index(row as usize));
         }

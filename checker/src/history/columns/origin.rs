@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{History, Sparse};
-use crate::history::question::{Outcomes, Question};
-use crate::history::{Type, ValueId};
+use crate::history::ambiguity::{Outcomes, Question};
+use crate::history::{Subject, Type, ValueId};
 
 /// What a history shares with all histories that are derived from it.
 #[derive(Clone, Debug, Default)]
@@ -27,21 +27,28 @@ pub(crate) struct Origin {
     pub(crate) plain_answers: HashSet<String>,
     /// In a copy, which has no `fields`: [`Origin::names_answers`] of the recording.
     named_answers: bool,
-    /// In a copy: an unknown field of which it lacks values.
-    pub(crate) lost_field: Option<String>,
+    /// True if the unknown fields stay unknown whatever their names, because a mapping has passed over them.
+    pub(crate) is_mapped: bool,
+    pub(crate) stated: Stated,
+}
+
+/// What a file or its mapping says about the check. The options of a check come first.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Stated {
+    pub(crate) initial: Value,
 }
 
 /// What a copy keeps of a free-form recording, so that it is checked in the same way although it has Jepsen's `type`.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct FreeForm {
+pub(super) struct FreeForm {
     names_answers: bool,
     plain_answers: BTreeSet<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// Only in copies of earlier releases, for [`Subject::Lost`].
+    #[serde(default, skip_serializing)]
     lost_field: Option<String>,
 }
-
-const FREE_FORM: &str = "free-form";
 
 impl Origin {
     /// False if the answers of reads may be in a field with another role.
@@ -50,23 +57,12 @@ impl Origin {
         self.named_answers || has("output") || (has("value") && !has("outcome"))
     }
 
-    pub(super) fn free_form_as_json(&self, lost_field: Option<&str>) -> Option<Value> {
-        let kept = || FreeForm {
+    pub(super) fn free_form(&self) -> Option<FreeForm> {
+        self.is_free_form.then(|| FreeForm {
             names_answers: self.names_answers(),
             plain_answers: self.plain_answers.iter().cloned().collect(),
-            lost_field: self.lost_field.as_deref().or(lost_field).map(str::to_owned),
-        };
-        self.is_free_form.then(|| json!({ FREE_FORM: kept() }))
-    }
-
-    /// The reverse of [`Origin::free_form_as_json`]. None for any other value.
-    pub(super) fn restore_free_form(&mut self, json: &Value) -> Option<()> {
-        let kept = FreeForm::deserialize(json.get(FREE_FORM)?).ok()?;
-        self.is_free_form = true;
-        self.named_answers = kept.names_answers;
-        self.lost_field = kept.lost_field;
-        self.plain_answers.extend(kept.plain_answers);
-        Some(())
+            lost_field: None,
+        })
     }
 }
 
@@ -188,6 +184,17 @@ impl History {
         })
     }
 
+    pub(super) fn restore_free_form(&mut self, kept: FreeForm) {
+        let origin = self.origin_mut();
+        origin.is_free_form = true;
+        origin.is_mapped = true;
+        origin.named_answers = kept.names_answers;
+        origin.plain_answers.extend(kept.plain_answers);
+        if let Some(field) = kept.lost_field {
+            self.leave_open(Subject::Lost(field));
+        }
+    }
+
     /// The open questions as a copy keeps them: `[index, field, value, outcomes]` for each op.
     pub(super) fn questions_as_json(&self) -> Option<Value> {
         let entry = |(row, it): (usize, &Question)| {
@@ -216,7 +223,7 @@ impl History {
         Some(())
     }
 
-    /// Opens the outcome of each `info` with the value `false`.
+    /// Opens the outcome of each `info` with the value `false`, as a copy of version 0.2 may ask.
     pub(super) fn restore_failures(&mut self) {
         let question = self.add_question(Question {
             field: "ok".into(),
@@ -239,6 +246,13 @@ impl History {
                 .push((name.to_owned(), Sparse::default()));
             self.ignored_fields.len() - 1
         })
+    }
+
+    /// Adds unknown fields that no op has, such as those at the top of a file.
+    pub(in crate::history) fn list_ignored_fields(&mut self, names: &[String]) {
+        for name in names.iter().take(super::FIELDS_MAX) {
+            self.add_ignored_field(name);
+        }
     }
 
     #[inline]

@@ -9,13 +9,14 @@ use serde_json::Value;
 
 use super::segments::{self, Segment};
 use crate::budget::Limits;
+use crate::history::ambiguity::field_lines;
 use crate::history::formats::{
     WHOLE_MAX, bincode, blocks, cobra, edn, etcd, jepsen, json, jsonl_pieces, polysi, table, text,
     tuples, whole,
 };
-use crate::history::mapping::{Mode, has_other_completions};
+use crate::history::mapping::{Mode, has_other_completions, meaningful_field, with_meanings};
 use crate::history::order::in_order;
-use crate::history::{History, Mapping, Op, Process, ReadError, Type, steps};
+use crate::history::{History, Mapping, Op, Process, ReadError, Subject, Type, steps};
 
 /// The format of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -354,19 +355,24 @@ fn parse(
             Format::Blocks => blocks::read(input, &mut history)?,
             _ => lines.advance(input, &mut history)?,
         };
-        is_split |= history.memory_bytes() > bytes_max && !lines.are_mapped();
+        let is_large = history.memory_bytes() > bytes_max && !lines.are_mapped();
+        is_split = is_split || (is_large && meaningful_field(&history).is_none());
         let is_full = is_split && (!has_more || history.memory_bytes() > PART_BYTES.min(bytes_max));
         if format == Format::Jsonl && (is_full || !has_more) {
             lines.finish_part(&mut history, !is_split)?;
         }
         if is_full {
             tuples::split(&mut history, &mut options.independent);
+            if let Some(field) = meaningful_field(&history) {
+                let what = format!("the field {field:?}, which first occurs late in a large file,");
+                history.leave_open(Subject::Unread(what, field_lines(field, &["ignore"])));
+            }
             each(history.take())?;
         }
     }
     let mut history = with_invocations(in_order(history));
     tuples::split(&mut history, &mut options.independent);
-    Ok((!is_split).then_some(history))
+    Ok((!is_split).then(|| with_meanings(history, mapping)))
 }
 
 /// Detects UTF-16. True for little-endian.

@@ -6,8 +6,9 @@ use std::path::Path;
 
 use super::reader::Format;
 use crate::history::formats::{blocks, edn, jsonl};
+use crate::history::mapping::accesses::splits_a_key;
 use crate::history::mapping::{is_explained, is_named_like_a_key};
-use crate::history::{History, Process, Type};
+use crate::history::{History, NODE_FIELDS, Subject};
 
 /// Writes a history to a file, one part after another.
 pub struct Writer {
@@ -104,32 +105,32 @@ fn write_part(
             ));
         }
     }
-    // Blocks have no room for unknown fields.
-    let lost = (format == Format::Blocks).then(|| field_that_may_matter(part));
-    let lost = lost
-        .flatten()
-        .map(|field| format!("the original's field {field:?}, which this copy lacks,"));
-    if let Some(mark) = part.marks(lost.as_ref()) {
+    if let Some(mark) = part.marks(part.losses(format)) {
         write_part(&mark, &mut output, format, false)?;
     }
     output.flush()
 }
 
-/// An unknown field without which a copy might get another verdict. Beside Jepsen's `type`, that is one that
-/// looks like the key of a history without keys.
-fn field_that_may_matter(history: &History) -> Option<&str> {
-    let mut fields = history.ignored_fields();
-    if history.origin().is_free_form {
-        return fields.find(|it| !is_explained(it));
+impl History {
+    /// The ambiguities that a copy has because it lacks values of unknown fields. Blocks have room for none, and texts only
+    /// for short ones.
+    pub(crate) fn losses(&self, format: Format) -> Vec<Subject> {
+        let is_free_form = self.origin().is_free_form;
+        if format != Format::Blocks {
+            let field = self.field_with_large_values().filter(|_| is_free_form);
+            return Vec::from_iter(field.map(|it| Subject::Lost(it.to_owned())));
+        }
+        let loss = |field: &str| {
+            let column = self.ignored_column(field);
+            let is_key = || is_named_like_a_key(field) && splits_a_key(self, &column);
+            if is_free_form || is_key() {
+                let what = format!("the original's field {field:?}, which this copy lacks,");
+                return Some(Subject::Unread(what, Vec::new()));
+            }
+            let varies = column.iter().any(|it| *it != column[0]);
+            (varies && !NODE_FIELDS.contains(&field)).then(|| Subject::Lost(field.to_owned()))
+        };
+        let fields = self.fields_with_values().filter(|it| !is_explained(it));
+        fields.filter_map(loss).collect()
     }
-    let varies = |field: &str| {
-        let rows = history.rows().zip(history.ignored_column(field));
-        let mut values = rows
-            .filter(|(op, _)| op.type_ == Type::Invoke && op.process != Process::Nemesis)
-            .map(|it| it.1);
-        let first = values.next();
-        values.any(|it| Some(it) != first)
-    };
-    let lacks_keys = || history.key_column().iter().all(|key| key.is_null());
-    fields.find(|it| is_named_like_a_key(it) && lacks_keys() && varies(it))
 }

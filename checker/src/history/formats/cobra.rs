@@ -17,7 +17,7 @@ use std::path::Path;
 
 use super::binary::Fields;
 use super::sessions::Recorder;
-use crate::history::{History, Process, ReadError, Type};
+use crate::history::{History, Process, ReadError, Subject, Type};
 
 /// [`open`] puts this before each file, followed by the file's number and its length.
 const SESSION: &[u8; 8] = b"\0cobra\0\n";
@@ -88,7 +88,7 @@ fn with_other_files(mut history: History, names: Vec<String>) -> History {
     let may_be_log = |name: &String| name.starts_with(['T', 't']) && name.contains(".log");
     let (logs, others): (Vec<String>, Vec<String>) = names.into_iter().partition(may_be_log);
     for name in logs {
-        history.add_unread(format!("the file {name}"));
+        history.leave_open(Subject::Unread(format!("the file {name}"), Vec::new()));
     }
     if !others.is_empty() {
         history.note(format!(

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
-use crate::history::{History, Op, Process, Type, Unexpected};
+use crate::history::{History, Op, Process, Subject, Type, Unexpected};
 use crate::sort::Sort;
 
 /// The field of the record that [`open`] puts before each file.
@@ -213,7 +213,7 @@ impl Report {
             history.try_push(&Op { index, ..op })?;
         }
         for what in self.unknown {
-            history.add_unread(what);
+            history.leave_open(Subject::Unread(what, Vec::new()));
         }
         if !self.irrelevant.is_empty() {
             let names = Vec::from_iter(self.irrelevant).join(", ");

@@ -1,14 +1,15 @@
 //! Converts an EDN map or a JSON object to an op. All formats with named fields share this.
-//! A file whose first record has other fields than Jepsen's goes to the [mapping](crate::history::mapping).
+//! A file whose first record has other fields than Jepsen's goes to the [mapping](crate::history::mapping) at once.
+//! Otherwise the mapping gets the ops afterwards, if they have a further field with a meaning.
 
 use hashbrown::HashMap;
 use serde_json::{Map, Value};
 
+use crate::history::ambiguity::ADVICE;
 use crate::history::clock::{self, Clock};
-use crate::history::mapping::{Mapper, note_on_names};
-use crate::history::question::ADVICE;
+use crate::history::mapping::{Mapper, has_meaning, note_on_names};
 use crate::history::steps::is_transaction;
-use crate::history::{Doubt, History, Mapping, Op, Process, ReadError, Type, Unexpected};
+use crate::history::{History, Mapping, Op, Process, ReadError, Subject, Type, Unexpected};
 
 /// How a format writes the names of fields. Errors use the file's notation.
 #[derive(Clone, Copy)]
@@ -53,6 +54,8 @@ pub(super) struct Records {
     numbers: HashMap<String, u32>,
     /// The number of their ops in this part of the history.
     named_ops: usize,
+    /// The results of [`has_meaning`] so far.
+    has_meaning: HashMap<String, bool>,
     mapping: Mapping,
     mapper: Option<Box<Mapper>>,
     /// The field that names the nodes, if it is not `node`.
@@ -112,13 +115,30 @@ impl Records {
             Some(time) => op.time = time,
             None => self.clock.add_untimed(history.len()),
         }
-        keep_unknown(history, &map, op.process != Process::Nemesis);
+        self.keep_unknown(history, &map, op.process != Process::Nemesis);
         self.count += 1;
         history.try_push(&op)?;
         if let Some(line) = line {
             history.end_line(line);
         }
         Ok(())
+    }
+
+    /// Records the unknown fields of the next op, and the times within them. Of the nemesis only its
+    /// clocks are kept.
+    fn keep_unknown(&mut self, history: &mut History, map: &Map<String, Value>, is_client: bool) {
+        for (field, value) in map
+            .iter()
+            .filter(|it| is_client || clock::of_field(it.0).is_some())
+        {
+            // Numbers are always kept.
+            let is_needed = !value.is_number()
+                && *self
+                    .has_meaning
+                    .entry_ref(field.as_str())
+                    .or_insert_with(|| has_meaning(field));
+            clock::keep_field(history, field, value, is_needed);
+        }
     }
 
     /// The node in a field with another usual name.
@@ -210,7 +230,7 @@ impl Records {
                     return Err(Unexpected::new(expected, "none; use --field process=NAME"));
                 }
                 _ => {
-                    history.doubt(Doubt::Clients);
+                    history.leave_open(Subject::Clients);
                     Process::Client(row as u32)
                 }
             },
@@ -245,17 +265,6 @@ impl Records {
             node,
             revision: take_number(map, "revision"),
         })
-    }
-}
-
-/// Records the unknown fields of the next op, and the times within them. Of the nemesis only its
-/// clocks are kept.
-fn keep_unknown(history: &mut History, map: &Map<String, Value>, is_client: bool) {
-    for (field, value) in map
-        .iter()
-        .filter(|it| is_client || clock::of_field(it.0).is_some())
-    {
-        clock::keep_field(history, field, value);
     }
 }
 

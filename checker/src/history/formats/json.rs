@@ -10,7 +10,9 @@ use super::fields::{Lines, Names, Records};
 use super::jsonl::long_integer;
 use super::{dbcop, etcd};
 use crate::budget::Limits;
-use crate::history::{History, Mapping, ReadError, Unexpected};
+use crate::history::ambiguity::field_lines;
+use crate::history::mapping::is_one_of;
+use crate::history::{History, Mapping, ReadError, Subject, Unexpected};
 
 pub(crate) fn read(
     text: &[u8],
@@ -26,6 +28,7 @@ pub(crate) fn read(
     let mut values = Deserializer::from_slice(text).into_iter::<Value>();
     let mut lines = Lines::default();
     let mut may_be_wrapped = true;
+    let mut top = Vec::new();
     loop {
         let from = values.byte_offset();
         let Some(value) = values.next() else { break };
@@ -42,8 +45,11 @@ pub(crate) fn read(
             .then(|| mapping.unwrap_list(&mut value))
             .flatten();
         may_be_wrapped = list.is_some();
-        if let Some(name) = list.filter(|_| from == 0) {
-            history.note(format!("the operations were taken from the field {name:?}"));
+        if let Some((name, others)) = list {
+            if from == 0 {
+                history.note(format!("the operations were taken from the field {name:?}"));
+            }
+            top.extend(others);
         }
         let is_array = value.is_array();
         let depth = usize::from(is_array) + usize::from(may_be_wrapped);
@@ -75,12 +81,30 @@ pub(crate) fn read(
     }
     if report.is_empty() {
         records.finish(&mut history)?;
+        add_top_fields(&mut history, top);
         return Ok(history);
     }
     if !history.is_empty() {
         return Err(ReadError::at(text, 0, "ops or etcd's requests", "both"));
     }
     report.into_history().map_err(|error| error.at(text, 0))
+}
+
+/// Takes the initial value from the fields beside the list of operations, and lists the others as ignored.
+fn add_top_fields(history: &mut History, fields: Vec<(String, Value)>) {
+    let mut ignored = Vec::new();
+    for (name, value) in fields {
+        let known = &history.origin().stated.initial;
+        if !is_one_of(&name, "initial initialvalue initialstate") {
+            ignored.push(name);
+        } else if known.is_null() || *known == value {
+            history.origin_mut().stated.initial = value;
+        } else {
+            let what = format!("the field {name:?}, which has several values,");
+            history.leave_open(Subject::Unread(what, field_lines(&name, &["ignore"])));
+        }
+    }
+    history.list_ignored_fields(&ignored);
 }
 
 /// The positions of the objects that are elements of a list, within so many brackets of valid JSON.

@@ -16,9 +16,10 @@ use serde_json::Value;
 
 use super::fields::{Names, Records};
 use super::scan::Scanner;
+use crate::history::ambiguity::ADVICE;
+use crate::history::mapping::with_meanings;
 use crate::history::order::in_order;
-use crate::history::question::ADVICE;
-use crate::history::{History, Process, ReadError, Type, Unexpected};
+use crate::history::{History, Mapping, Process, ReadError, Type, Unexpected};
 
 /// The first line of a recording.
 const HEADER: &str = r#"{"ordeal":"history","version":1}"#;
@@ -37,7 +38,7 @@ pub fn read(mut input: impl BufRead) -> Result<History, ReadError> {
     let (mut reader, mut history) = (Reader::default(), History::new());
     while reader.advance(&mut input, &mut history)? {}
     reader.records.finish(&mut history)?;
-    Ok(in_order(history))
+    Ok(with_meanings(in_order(history), &Mapping::default()))
 }
 
 /// Reads a recording buffer by buffer.

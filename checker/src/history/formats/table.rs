@@ -506,7 +506,9 @@ mod tests {
                         )
                     })
                     .collect();
-                let marks = history.marks(None).map(|it| it.ops().collect::<Vec<_>>());
+                let marks = history
+                    .marks(Vec::new())
+                    .map(|it| it.ops().collect::<Vec<_>>());
                 Ok::<_, String>((
                     rows,
                     marks,

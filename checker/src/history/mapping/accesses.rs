@@ -1,9 +1,9 @@
 //! The reads and the writes of a history, told apart by their usual names. Finding them needs neither a model nor pairs.
 
-use hashbrown::HashSet;
+use hashbrown::{HashMap, HashSet};
 
 use super::names::Kind;
-use crate::history::{History, Type, ValueId};
+use crate::history::{History, Process, Type, ValueId};
 
 /// The completion of a read that has succeeded, or the invocation of any other operation.
 #[derive(Clone, Copy)]
@@ -61,4 +61,22 @@ pub(crate) fn written_values(history: &History) -> HashSet<ValueId> {
     writes(history)
         .map(|it| written_value(history, it.kind, it.value))
         .collect()
+}
+
+pub(crate) fn invocations(history: &History) -> impl Iterator<Item = usize> {
+    let rows = history.rows().enumerate();
+    rows.filter(|(_, op)| op.type_ == Type::Invoke && op.process != Process::Nemesis)
+        .map(|it| it.0)
+}
+
+/// True if two operations on one key differ in a field.
+pub(crate) fn splits_a_key(history: &History, column: &[ValueId]) -> bool {
+    let mut by_key = HashMap::new();
+    column.iter().any(|it| *it != column[0])
+        && invocations(history).any(|row| {
+            *by_key
+                .entry(history.key_column()[row])
+                .or_insert(column[row])
+                != column[row]
+        })
 }

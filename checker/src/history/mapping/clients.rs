@@ -1,13 +1,13 @@
 //! The clients of a mapped file.
 //!
 //! A client has one operation at a time. If the file names none, or operations of one overlap, each
-//! operation gets a process of its own, and the history has the doubt [`Doubt::Clients`].
+//! operation gets a process of its own, and the history leaves open [`Subject::Clients`].
 
 use hashbrown::HashMap;
 
 use super::cell::Cell;
 use super::spans;
-use crate::history::{Doubt, History, Process, Type, Unexpected, ValueId};
+use crate::history::{History, Process, Subject, Type, Unexpected, ValueId};
 use crate::sort::{Sort, positions_by_time};
 
 // The flags are independent.
@@ -165,15 +165,15 @@ impl Clients {
             ));
         }
         if spans::are_far_apart(history) {
-            history.doubt(Doubt::Clocks);
+            history.leave_open(Subject::Clocks);
         }
         if self.is_any_missing || !(is_in_turn(history, true) || sort_operations(history)) {
             // Porcupine's operations all have client 0 if the test names none.
             let has_clients = !self.is_any_missing
-                && (!history.has_doubt(Doubt::Zeros)
+                && (!history.is_open(&Subject::Zeros)
                     || history.process_column().iter().any(|it| *it != 0));
             if has_clients && spans::are_shifted(history) {
-                history.doubt(Doubt::Clocks);
+                history.leave_open(Subject::Clocks);
             }
             separate(history, |row| row as u32 / 2);
         } else if !self.numbers.is_empty() {
@@ -239,7 +239,7 @@ fn separate(history: &mut History, operation: impl Fn(usize) -> u32) {
             history.set_process(row, operation(row));
         }
     }
-    history.doubt(Doubt::Clients);
+    history.leave_open(Subject::Clients);
     history.note("each operation is a process of its own: the file names no clients that have one operation at a time".into());
 }
 

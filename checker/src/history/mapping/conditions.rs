@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use hashbrown::HashSet;
+use serde_json::json;
 
 use super::Mapper;
 use super::cell::Cell;
@@ -11,8 +12,8 @@ use super::names::{Kind, Role, is_write};
 use super::outcomes::{Basis, Decision};
 use super::statements::{Meaning, PUT_IF_ABSENT, WITH, is_about};
 use super::suspects::{PROOFS_MIN, is_explained};
-use crate::history::question::Outcomes;
-use crate::history::{Doubt, History, Type, Unexpected};
+use crate::history::ambiguity::{Outcomes, field_lines};
+use crate::history::{History, Subject, Type, Unexpected};
 
 impl Layout {
     /// An entry of the mapping for a field that tells refusals by its absence, if the whole file lacks that field.
@@ -58,8 +59,8 @@ impl Mapper {
         decisions: &[Decision],
     ) -> Result<(), Unexpected> {
         if history.origin().is_free_form {
-            for what in self.options(history) {
-                history.add_unread(what);
+            for subject in self.options(history) {
+                history.leave_open(subject);
             }
         }
         let conditions = self
@@ -79,7 +80,10 @@ impl Mapper {
                 && matches!(decision.basis, Basis::Assumed | Basis::Affirmed)
         });
         if let Some(field) = self.layout.missing_flag().filter(|_| has_assumed_condition) {
-            history.add_unread(format!("the mapping's entry {field:?}, whose field no record has (it is misspelt, or no condition ever held),"));
+            let what = format!(
+                "the mapping's entry {field:?}, whose field no record has (it is misspelt, or no condition ever held),"
+            );
+            history.leave_open(Subject::Unread(what, Vec::new()));
         }
         if decisions.iter().any(|it| it.refusal.is_some()) {
             self.settle_refusals(history, decisions)?;
@@ -104,7 +108,7 @@ impl Mapper {
     }
 
     /// The unknown fields that some successful writes have and others lack, and that no read has, such as `ttl` or `If-Match`.
-    fn options(&self, history: &History) -> Vec<String> {
+    fn options(&self, history: &History) -> Vec<Subject> {
         let option = |field: &str| {
             let column = history.ignored_column(field);
             let mut counts = vec![[0; 2]; self.kinds.len()];
@@ -121,10 +125,14 @@ impl Mapper {
             let mut operations = history.functions().iter().zip(counts);
             let (f, _) = operations
                 .find(|(f, [unset, set])| self.is_write(f) && *unset >= PROOFS_MIN && *set > 0)?;
-            Some(format!(
+            let variant = |it| json!({"operations": {format!("{f}{WITH}{field}"): it}});
+            let mut lines = field_lines(field, &["ignore"]);
+            lines.extend([PUT_IF_ABSENT, "cas"].map(variant));
+            let what = format!(
                 "the field {field:?}, which only some {f:?} have (in a mapping, write `{f}{WITH}{field}: {PUT_IF_ABSENT}` or `cas` \
                  under `operations`, or `{field}: ignore` under `fields`),"
-            ))
+            );
+            Some(Subject::Unread(what, lines))
         };
         let asked: HashSet<&str> = history
             .open_rows()
@@ -171,7 +179,7 @@ impl Mapper {
             history.note("a write that found no value is shown as a read of null".into());
         }
         if let Some((refusal, f)) = unexplained.first() {
-            history.doubt(Doubt::Conditions);
+            history.leave_open(Subject::Conditions);
             history.note(format!(
                 "{f:?} can end as `{refusal}`, and its condition is unknown: in a mapping, name it `cas` or `{PUT_IF_ABSENT}`, or \
                  write `fail` to leave the condition unchecked"

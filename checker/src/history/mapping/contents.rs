@@ -7,7 +7,7 @@ use super::endings::Answer;
 use super::layout::{Cells, Layout, Record};
 use super::names::{Kind, Role, Word};
 use super::statements::{Meaning, WITH};
-use crate::history::question::{ADVICE, Outcomes};
+use crate::history::ambiguity::{ADVICE, Outcomes};
 use crate::history::steps::{as_invoked, is_transaction};
 use crate::history::{Type, Unexpected, ValueId, Values};
 

@@ -7,17 +7,20 @@ use smallvec::SmallVec;
 use super::cell::Cell;
 use super::names::{ROLES, Role, Word, is_one_of};
 use super::statements::{Field, Mapping, Meaning, Mode, is_about};
+use crate::history::ambiguity::ADVICE;
 use crate::history::columns::FIELDS_MAX;
-use crate::history::question::ADVICE;
 use crate::history::{Type, Unexpected, clock};
 
 /// An unknown object with more fields is one value.
 pub(super) const PARTS_MAX: usize = 16;
 
 impl Mapping {
-    /// Replaces an object that is no operation by its only list of objects, and returns the name of that list.
-    /// The operations inherit the client and the key of the object.
-    pub(in crate::history) fn unwrap_list(&self, value: &mut Value) -> Option<String> {
+    /// Replaces an object that is no operation by its only list of objects, and returns the name of that list
+    /// and the fields beside it. The operations inherit the client and the key of the object.
+    pub(in crate::history) fn unwrap_list(
+        &self,
+        value: &mut Value,
+    ) -> Option<(String, Map<String, Value>)> {
         let object = value.as_object_mut()?;
         let role = |name: &str| self.role(name).or(Role::usual(name));
         // One of several clients may have done nothing.
@@ -39,8 +42,11 @@ impl Mapping {
         }
         let name = name.clone();
         let mut list = object.remove(&name)?;
-        object.retain(|name, _| matches!(role(name), Some(Role::Process | Role::Key)));
-        for (field, shared) in &*object {
+        object.retain(|name, _| role(name) != Some(Role::Ignore));
+        let (inherited, others): (Map<_, _>, Map<_, _>) = std::mem::take(object)
+            .into_iter()
+            .partition(|it| matches!(role(&it.0), Some(Role::Process | Role::Key)));
+        for (field, shared) in &inherited {
             let records = list
                 .as_array_mut()?
                 .iter_mut()
@@ -50,7 +56,7 @@ impl Mapping {
             }
         }
         *value = list;
-        Some(name)
+        Some((name, others))
     }
 
     /// False if the first record of a file is an op as Ordeal and Jepsen write it, or is nothing known.
@@ -464,18 +470,11 @@ impl Layout {
     }
 
     /// Says what was recognised, in the notation of `--field`.
-    pub(super) fn note(&self, is_unread: impl Fn(&str) -> bool) -> String {
+    pub(super) fn note(&self) -> String {
         let fields = self.roles.iter().zip(&self.names);
         let known: Vec<String> = fields
             .filter_map(|(role, name)| Some(format!("{}={name}", (*role)?.name())))
             .collect();
-        let others = match self
-            .list(|role, name| role.is_none() && is_unread(name))
-            .join(", ")
-        {
-            none if none.is_empty() => none,
-            names => format!("; not recognised: {names}"),
-        };
         let stated = self
             .mapping
             .fields
@@ -496,7 +495,7 @@ impl Layout {
             "an invocation or a completion"
         };
         format!(
-            "each record was read as {record}, with {}{others}{missing}",
+            "each record was read as {record}, with {}{missing}",
             known.join(", ")
         )
     }

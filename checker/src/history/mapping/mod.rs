@@ -5,7 +5,7 @@
 //! [`contents`] reads its argument and its answer. [`clients`] decides which operations belong together.
 //!
 //! Outcomes are judged at the end: [`endings`] collects them, [`signals`] reads their values, and [`outcomes`]
-//! decides. Whatever allows several outcomes becomes a [question](super::question), and so do the [`suspects`]
+//! decides. Whatever allows several outcomes becomes a [question](super::ambiguity), and so do the [`suspects`]
 //! among the unknown fields and the [odd answers](mod@odd_answers). The user answers questions with
 //! [`statements`], starting from a [draft](mod@draft). Unknown [`conditions`] of writes prevent any verdict.
 
@@ -17,6 +17,7 @@ mod contents;
 mod draft;
 mod endings;
 mod inner_fields;
+mod jepsen;
 mod keys;
 mod layout;
 mod names;
@@ -32,17 +33,18 @@ mod versions;
 
 use serde_json::{Map, Value};
 
+use super::ambiguity::{ADVICE, field_lines};
 use super::clock::{Clock, Stamp};
 use super::columns::locate;
-use super::question::ADVICE;
 use super::steps::is_transaction;
-use super::{Doubt, History, Process, TimeUnit, Type, Unexpected, ValueId, order};
+use super::{History, Process, Subject, TimeUnit, Type, Unexpected, ValueId, order};
 pub(super) use cell::Cell;
 pub(crate) use cell::truth;
 use clients::Clients;
 pub(super) use clients::note_on_names;
 pub(super) use draft::{draft, field_with_variants};
 use endings::{Endings, Shape};
+pub(super) use jepsen::{has_meaning, meaningful_field, with_meanings};
 use layout::{Cells, Layout, Record};
 use names::Role;
 pub(super) use names::has_other_completions;
@@ -451,6 +453,7 @@ impl Mapper {
             .origin_mut()
             .files
             .clone_from(&self.layout.mapping.files);
+        history.origin_mut().is_mapped = true;
         if history.is_empty() || self.layout.mapping.mode == Mode::Survey {
             return Ok(());
         }
@@ -465,16 +468,16 @@ impl Mapper {
         self.settle_outcomes(history)?;
         self.endings = Endings::default();
         if self.layout.is_nested {
-            history.doubt(Doubt::Zeros);
+            history.leave_open(Subject::Zeros);
             for field in unknown_parts(history) {
-                history.add_unread(format!("the field {field:?} (in a mapping, name it, if only as `ignore`; see --draft-mapping)"));
+                let what = format!(
+                    "the field {field:?} (in a mapping, name it, if only as `ignore`; see --draft-mapping)"
+                );
+                history.leave_open(Subject::Unread(what, field_lines(&field, &["ignore"])));
             }
         }
         self.put_in_order(history)?;
-        let is_unread = |name: &str| {
-            !name.starts_with("final") && history.ignored_fields().any(|it| it == name)
-        };
-        history.note(self.layout.note(is_unread));
+        history.note(self.layout.note());
         Ok(())
     }
 

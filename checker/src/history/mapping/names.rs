@@ -6,7 +6,7 @@ use hashbrown::HashMap;
 use smallvec::SmallVec;
 
 use super::cell::Cell;
-use crate::history::question::Outcomes;
+use crate::history::ambiguity::Outcomes;
 use crate::history::{Type, clock};
 
 /// What a field says about an operation.

@@ -12,8 +12,8 @@ use serde_json::Value;
 use super::accesses::{writes, written_value, written_values};
 use super::cell::Cell;
 use super::names::{Kind, Word, is_one_of};
+use crate::history::ambiguity::{Outcomes, Question};
 use crate::history::entry::{Entry, entries};
-use crate::history::question::{Outcomes, Question};
 use crate::history::{History, ValueId, name};
 
 const PLAIN_WRITES: &str = "write put set";

@@ -10,7 +10,7 @@ use super::layout::Layout;
 use super::names::{Role, Word};
 use super::statements::Meaning;
 use crate::history::Type;
-use crate::history::question::Outcomes;
+use crate::history::ambiguity::Outcomes;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Source {

@@ -6,7 +6,7 @@ use super::cell::Cell;
 use super::layout::Layout;
 use super::names::Role;
 use crate::history::clock::{BILLION, DAY_NS, Scale, Stamp};
-use crate::history::{Doubt, History, Type, Unexpected};
+use crate::history::{History, Subject, Type, Unexpected};
 
 /// False for the ways in which tests leave an end out.
 #[inline]
@@ -150,13 +150,13 @@ fn doubt_rounding(history: &mut History, durations: &[u64], tick_max_ns: i128) {
         .filter(|tick| i128::from(*tick) <= tick_max_ns)
         .find(divides_durations);
     for doubt in [
-        of_times.map(Doubt::Times),
-        of_durations.map(Doubt::Durations),
+        of_times.map(Subject::Times),
+        of_durations.map(Subject::Durations),
     ]
     .into_iter()
     .flatten()
     {
-        history.doubt(doubt);
+        history.leave_open(doubt);
     }
 }
 

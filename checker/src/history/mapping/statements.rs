@@ -7,8 +7,8 @@ use serde::de::{self, Deserialize, Deserializer, MapAccess, Visitor};
 
 use super::cell::{Cell, last_match};
 use super::names::{ROLES, Role};
+use crate::history::ambiguity::Outcomes;
 use crate::history::clock;
-use crate::history::question::Outcomes;
 
 /// Marks an open question in a mapping file. Such an entry says nothing.
 pub(super) const OPEN: &str = "OPEN";

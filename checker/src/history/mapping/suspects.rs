@@ -14,7 +14,7 @@ use super::names::{Kind, Role, Word};
 use super::odd_answers::without_numbers;
 use super::outcomes::Basis;
 use super::statements::scoped;
-use crate::history::question::{Outcomes, Question};
+use crate::history::ambiguity::{Outcomes, Question};
 use crate::history::{History, ValueId, clock, name};
 
 /// Words in a name that make a field suspect even if the history is too short to show its use.

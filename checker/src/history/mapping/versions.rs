@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use super::Mapper;
 use super::names::{Kind, Role};
 use super::suspects::{SAMPLE, is_explained};
-use crate::history::question::Outcomes;
-use crate::history::{Doubt, History, Type, Unexpected, ValueId};
+use crate::history::ambiguity::{Outcomes, field_lines};
+use crate::history::{History, Subject, Type, Unexpected, ValueId};
 
 /// What the answers show about versions.
 #[derive(Default)]
@@ -42,11 +42,11 @@ impl Mapper {
     pub(super) fn settle_versions(&self, history: &mut History) -> Result<(), Unexpected> {
         if self.layout.has(Role::Version) {
             return self.replace_versions(history);
-        } else if let Some(what) = self
+        } else if let Some(subject) = self
             .unknown_versions(history)
             .or_else(|| self.suspect_versions(history))
         {
-            history.add_unread(what);
+            history.leave_open(subject);
         }
         Ok(())
     }
@@ -175,7 +175,7 @@ impl Mapper {
             history.set_value(invocation, argument);
         }
         if let Some(reason) = known.reason.filter(|_| is_weakened) {
-            history.doubt(Doubt::Conditions);
+            history.leave_open(Subject::Conditions);
             history.note(format!(
                 "on some keys, each cas was checked as a plain write: {reason}"
             ));
@@ -184,7 +184,7 @@ impl Mapper {
     }
 
     /// An unknown field that has most of what the `cas` operations expect, and more of it than was written.
-    fn unknown_versions(&self, history: &History) -> Option<String> {
+    fn unknown_versions(&self, history: &History) -> Option<Subject> {
         let mut fields = history
             .ignored_fields()
             .filter(|it| !is_explained(it))
@@ -226,14 +226,18 @@ impl Mapper {
                 .len()
                 > least
         })?;
-        Some(format!(
+        let what = format!(
             "the field {field:?}, which has what each cas expects (in a mapping, write `{field}: input` if it has the written \
              values, `{field}: version` if it has their versions, or else `{field}: ignore`),"
+        );
+        Some(Subject::Unread(
+            what,
+            field_lines(field, &["input", "version", "ignore"]),
         ))
     }
 
     /// The field for what a `cas` expects, if it seems to have versions or digests in place of values.
-    fn suspect_versions(&self, history: &History) -> Option<String> {
+    fn suspect_versions(&self, history: &History) -> Option<Subject> {
         let field = self
             .layout
             .field(Role::Old)
@@ -263,7 +267,7 @@ impl Mapper {
                 && 4 * unwritten.len() > 3 * expected.len()
         };
         (only_replaces && are_mostly_unwritten(SAMPLE) && are_mostly_unwritten(usize::MAX))
-            .then(|| format!("the field {field:?}, whose values nobody wrote (give the field with the written values the meaning `input`; \
-                     if they are versions, give the field in which answers have them the meaning `version`),"))
+            .then(|| Subject::Unread(format!("the field {field:?}, whose values nobody wrote (give the field with the written values the meaning `input`; \
+                     if they are versions, give the field in which answers have them the meaning `version`),"), Vec::new()))
     }
 }

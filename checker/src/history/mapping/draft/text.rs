@@ -9,8 +9,8 @@ use super::super::odd_answers::without_numbers;
 use super::super::statements::{Mapping, OPEN};
 use super::columns::Uses;
 use super::{SHOWN_MAX, VALUES_MAX};
+use crate::history::ambiguity::quoted;
 use crate::history::name;
-use crate::history::question::quoted;
 
 /// A longer value gets a pattern.
 const CHARS_MAX: usize = 120;

@@ -12,7 +12,7 @@ use super::layout::Layout;
 use super::names::{Kind, Role, is_one_of};
 use super::signals::{Signal, Source};
 use super::statements::scoped;
-use crate::history::question::{Outcomes, Question};
+use crate::history::ambiguity::{Outcomes, Question};
 use crate::history::{History, Type, Unexpected, ValueId};
 
 type Signals<'a> = SmallVec<[Signal<'a>; 2]>;

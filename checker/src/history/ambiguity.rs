@@ -1,12 +1,44 @@
-//! Values of a user's file whose meaning is not known, and the outcomes that they may stand for.
+//! What a recording leaves open. A verdict must hold whichever way it was meant.
 
 use std::fmt;
 use std::ops::BitOr;
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 pub(crate) const ADVICE: &str = "say what is meant in a mapping, which --draft-mapping FILE drafts";
+
+/// The subject of an ambiguity that a reader has found. Copies store it as JSON.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Subject {
+    /// The clients are unknown, so operations have processes of their own.
+    Clients,
+    /// The ops are in the order of the file, and their times give another one.
+    Order,
+    /// Ops with the same time are in no known order.
+    Ties,
+    /// The starts and the ends seem to be from different clocks.
+    Clocks,
+    /// A read of `0` or `""` may have found no value.
+    Zeros,
+    /// The durations are multiples of so many nanoseconds, and may have been rounded down.
+    Durations(u64),
+    /// The same for the starts or the ends to which finer durations were added.
+    Times(u64),
+    /// The conditions of some writes were left out. A violation stands without them, but `valid` does not.
+    Conditions,
+    /// A copy lacks the values of this unknown field, which may be the keys or the answers.
+    Lost(String),
+    /// A part of the recording that was not understood, and the lines of a mapping that would explain it.
+    Unread(String, Vec<Value>),
+}
+
+/// For each meaning, the line of a mapping that gives it to a field.
+pub(crate) fn field_lines(field: &str, meanings: &[&str]) -> Vec<Value> {
+    let line = |meaning| json!({"fields": {field: meaning}});
+    meanings.iter().map(line).collect()
+}
 
 /// A set of outcomes. A recording is understood if each operation has exactly one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

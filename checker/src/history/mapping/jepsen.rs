@@ -1,0 +1,92 @@
+//! Jepsen's fields are defaults: beside them, a field such as `swapped` or `status` means what it means in any other file.
+//!
+//! The formats scan such ops without the mapper, which is faster and needs no whole file. If a further field has a meaning,
+//! the mapper reads the scanned ops again.
+
+use serde_json::{Value, json};
+
+use super::names::{Kind, Role};
+use super::{Mapper, Mapping};
+use crate::history::ambiguity::field_lines;
+use crate::history::{History, Subject, Type, Unexpected};
+
+/// True if the usual role of a field bears on the key, the values or the outcome of an op.
+pub(in crate::history) fn has_meaning(field: &str) -> bool {
+    use Role::{Input, Key, New, Old, Output, Type, Value};
+    // An object is kept as a whole, and only its times also as parts.
+    let role = Role::usual(field).filter(|_| !field.contains('.'));
+    role.is_some_and(|it| {
+        matches!(it, Key | Value | Input | Output | Old | New) || (it.tells_outcome() && it != Type)
+    })
+}
+
+/// The first such field of scanned ops.
+pub(in crate::history) fn meaningful_field(history: &History) -> Option<&str> {
+    let mut fields = history.fields_with_values();
+    fields.find(|it| !history.origin().is_mapped && adds_meaning(history, it))
+}
+
+/// False also for another name of a field that the ops have, and for the `from` and `to` of anything but a `cas`.
+fn adds_meaning(history: &History, field: &str) -> bool {
+    let is_cas = |row: usize| Kind::of(history.row(row).f) == Kind::Cas;
+    has_meaning(field)
+        && match Role::usual(field) {
+            Some(Role::Key) => history.key_column().iter().all(|it| it.is_null()),
+            Some(Role::Value) => history.value_column().iter().all(|it| it.is_null()),
+            Some(Role::Error) => history.errors().next().is_none(),
+            Some(Role::Old | Role::New) => history.values_of_field(field).any(|it| is_cas(it.0)),
+            _ => true,
+        }
+}
+
+/// The history in which all fields have their meanings. If the mapper refuses them, there is no verdict.
+pub(in crate::history) fn with_meanings(mut history: History, mapping: &Mapping) -> History {
+    let Some(field) = meaningful_field(&history).map(str::to_owned) else {
+        return history;
+    };
+    map_again(&history, mapping).unwrap_or_else(|Unexpected { expected, found }| {
+        let what = format!("the field {field:?} (expected {expected}, found {found})");
+        history.leave_open(Subject::Unread(what, field_lines(&field, &["ignore"])));
+        history
+    })
+}
+
+fn map_again(history: &History, mapping: &Mapping) -> Result<History, Unexpected> {
+    let (fields, others): (Vec<&str>, Vec<&str>) = history
+        .ignored_fields()
+        .partition(|it| adds_meaning(history, it));
+    let (mut mapper, mut mapped) = (Mapper::new(mapping), History::new());
+    for (row, op) in history.ops().enumerate() {
+        let mut record = json!({
+            "index": op.index, "process": op.process, "type": op.type_, "f": op.f, "key": op.key, "value": op.value,
+            "error": op.error, "node": op.node, "revision": op.revision,
+        });
+        for (field, value) in history
+            .ignored_fields_of(row)
+            .filter(|it| fields.contains(&it.0))
+        {
+            let is_answer = op.type_ == Type::Ok && Role::usual(field) == Some(Role::Output);
+            if is_answer
+                && !op.value.is_null()
+                && op.value != value
+                && Kind::of(mapping.renamed(&op.f)) == Kind::Read
+            {
+                let found = format!(
+                    "one in \"value\" and one in {field:?}; use --field output={field} or --field ignore={field}"
+                );
+                return Err(Unexpected::new("one answer of a read", found));
+            }
+            record[field] = value;
+        }
+        let Value::Object(record) = record else {
+            unreachable!("it was built as an object")
+        };
+        mapper.push_object(&mut mapped, &record, None)?;
+        mapped.set_time(row, op.time);
+        mapped.copy_origin(history, row);
+    }
+    mapped.adopt_metadata(history, &others);
+    mapped.origin_mut().is_mapped = true;
+    mapper.settle_outcomes(&mut mapped)?;
+    Ok(mapped)
+}
