@@ -127,7 +127,7 @@ pub fn draft_mapping(
 /// See [`Specification`].
 pub fn check_with<M: Specification>(model: &M, history: &History, options: &Options) -> Report {
     timed(history, options, || {
-        pipeline::questions::check(history, options, &|history, _| {
+        pipeline::check_with(history, options, &|history, options| {
             let report = linearizability::check_objects(model, history, options);
             report.unwrap_or_else(|reason| Report::unknown(options.model.name, reason))
         })

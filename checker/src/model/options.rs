@@ -147,6 +147,15 @@ impl Options {
         options
     }
 
+    /// The same options, for a check of which only the verdict is needed.
+    pub(crate) fn without_proof(&self) -> Self {
+        Options {
+            explain: false,
+            certify: false,
+            ..self.clone()
+        }
+    }
+
     /// The same options with the time that is left of a check that began at `started`.
     pub(crate) fn remaining_since(&self, started: Instant) -> Self {
         let mut options = self.clone();

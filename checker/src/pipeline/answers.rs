@@ -13,15 +13,13 @@
 use hashbrown::{HashMap, HashSet};
 use serde_json::Value;
 
+use super::ambiguity::{self, Ambiguity, Check, Proof, Subject};
 use super::booleans;
 use crate::history::operation::abridged;
 use crate::history::{Call, History, Outcome, Type};
 use crate::model::answers::Answers;
 use crate::model::{Model, Operation, confirmation};
 use crate::report::{NotUnderstood, Report, Verdict};
-
-/// Checks a history. A violation is explained if the flag is set.
-type Check<'a> = &'a dyn Fn(&History, bool) -> Report;
 
 /// The writes of one name, some of whose answers are more than an echo.
 struct Writes {
@@ -41,25 +39,12 @@ pub(super) fn check(history: &History, model: &Model, check: Check) -> Report {
         return check_declared(history, model, meaning, check);
     }
     let report = check_guessed(history, model, check);
-    match with_refusals(history, model, report.verdict, check) {
-        Some((call, other)) if other.verdict != report.verdict => report.without_verdict(format!(
-            "the verdict depends on whether {} took effect: use --answers applied if 1 or \"yes\" says \
-             so and 0 or \"no\" does not, or --answers ignored if all of them did",
-            describe(history, call)
-        )),
-        // Only this proof holds whether or not those calls took effect. Jepsen's `ok` says that they did.
-        Some((_, other)) if other.verdict == Verdict::Invalid && history.origin().is_free_form => other,
-        _ => report,
-    }
+    let found = refusals(history, model, report.verdict);
+    ambiguity::settle(report, found, check)
 }
 
-/// The first call whose answer may be a refusal, and the report if such calls are read in the other way.
-fn with_refusals(
-    history: &History,
-    model: &Model,
-    verdict: Verdict,
-    check: Check,
-) -> Option<(Call, Report)> {
+/// The calls whose answers may be refusals.
+fn refusals<'a>(history: &'a History, model: &'a Model, verdict: Verdict) -> Option<Ambiguity<'a>> {
     let ids = history.value_column();
     let is_conditional = |function: usize| {
         let operation = model.operation(&history.functions()[function]);
@@ -79,21 +64,33 @@ fn with_refusals(
         .iter()
         .flat_map(|it| it.answered.iter().filter(|call| is_doubtful(it, call)));
     let calls: Vec<Call> = calls.copied().collect();
-    let first = *calls.first()?;
-    let other = match verdict {
-        Verdict::Valid => booleans::with_refused(model, history, &calls),
-        Verdict::Invalid => {
-            let mut uncertain = history.clone();
-            for call in calls {
-                uncertain.set_type(call.complete as usize, Type::Info);
-                uncertain.set_value(call.complete as usize, ids[call.invoke as usize]);
-            }
-            uncertain
+    let first = *calls.first().filter(|_| verdict != Verdict::Unknown)?;
+    let reason = format!(
+        "the verdict depends on whether {} took effect: use --answers applied if 1 or \"yes\" says so and 0 or \"no\" does \
+         not, or --answers ignored if all of them did",
+        describe(history, first)
+    );
+    let read = move || {
+        if verdict == Verdict::Valid {
+            return Some(booleans::with_refused(model, history, &calls));
         }
-        Verdict::Unknown => return None,
+        let mut uncertain = history.clone();
+        for call in &calls {
+            uncertain.set_type(call.complete as usize, Type::Info);
+            uncertain.set_value(call.complete as usize, ids[call.invoke as usize]);
+        }
+        Some(uncertain)
     };
-    let explain = verdict == Verdict::Invalid && history.origin().is_free_form;
-    Some((first, check(&other, explain)))
+    // Only the other proof holds whether or not those calls took effect. Jepsen's `ok` says that they did.
+    let needs_proof = verdict == Verdict::Invalid && history.origin().is_free_form;
+    Some(Ambiguity {
+        proof: if needs_proof {
+            Proof::Other(None)
+        } else {
+            Proof::Own(None)
+        },
+        ..Ambiguity::new(Subject::new(reason, Vec::new()), read)
+    })
 }
 
 fn check_guessed(history: &History, model: &Model, check: Check) -> Report {
@@ -336,11 +333,11 @@ fn not_understood(
     let example = describe(history, writes[0].answered[0]);
     let reason =
         format!("the answers to writes are not understood, such as that to {example}: {advice}");
-    report.reason = Some(match report.reason.take() {
+    let reason = match report.reason.take() {
         Some(other) => format!("{other}; {reason}"),
         None => reason,
-    });
-    report.verdict = Verdict::Unknown;
+    };
+    let mut report = ambiguity::withdraw(report, Subject::new(reason, Vec::new()));
     for it in writes {
         let f = &history.functions()[it.function];
         if report.not_understood.iter().all(|other| other.f != *f) {

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use serde_json::Value;
 
+use super::ambiguity::{self, Ambiguity, Subject};
 use crate::history::mapping::{is_one_of, truth};
 use crate::history::{Call, History, Type, ValueId, name};
 use crate::model::operation::Refusal;
@@ -101,10 +102,9 @@ pub(super) fn check_deletes(
         plain.to_mut().set_value(row, ValueId::NULL);
     }
     let report = check(&plain);
-    if is_ignored || report.verdict != Verdict::Valid || check(history).verdict == Verdict::Valid {
-        return report;
-    }
     let reason = "every delete answers true, and the verdict depends on whether that means that the key \
                   existed: use --answers existed, or --answers ignored";
-    report.without_verdict(reason.into())
+    let found = (!is_ignored && report.verdict == Verdict::Valid)
+        .then(|| Ambiguity::new(Subject::new(reason, Vec::new()), || Some(history.clone())));
+    ambiguity::settle(report, found, &|other, _| check(other))
 }

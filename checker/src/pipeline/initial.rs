@@ -4,10 +4,11 @@
 //! value that nobody wrote, the user may just have forgotten `--initial`.
 
 use hashbrown::HashMap;
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use super::ambiguity::SUGGESTED_INITIAL;
 use crate::history::entry::entries;
-use crate::history::{History, Subject, name};
+use crate::history::{History, name};
 use crate::model::InitialHint;
 use crate::model::operation::is_read;
 use crate::model::options::Options;
@@ -61,21 +62,24 @@ pub(super) fn suggest(history: &History, options: &Options, mut report: Report) 
         ..options.clone()
     };
     let verdict = (model.check)(history, &again).map(|report| report.verdict);
-    if history.is_open(&Subject::Zeros)
-        && (initial == 0 || initial == "")
-        && verdict != Ok(Verdict::Invalid)
-    {
-        return report.without_verdict(format!("the first reads return {initial}, which may stand for no value: use --initial '{initial}'"));
-    }
-    let advice = match verdict {
-        Ok(Verdict::Invalid) => "if this was its initial value, check again with",
-        Ok(Verdict::Valid) => "the history is valid with",
-        _ => "try",
+    report.details[SUGGESTED_INITIAL] =
+        json!({"value": initial, "verdict": verdict.unwrap_or(Verdict::Unknown)});
+    report
+}
+
+/// Puts the suggestion into words.
+pub(super) fn add_note(report: &mut Report) {
+    let hint = &report.details[SUGGESTED_INITIAL];
+    let advice = match hint["verdict"].as_str() {
+        None => return,
+        Some("invalid") => "if this was its initial value, check again with",
+        Some("valid") => "the history is valid with",
+        Some(_) => "try",
     };
+    let initial = &hint["value"];
     report.notes.push(format!(
         "the first reads return {initial}, which nobody had written: {advice} --initial '{initial}'"
     ));
-    report
 }
 
 /// True if the counterexample has a read of a value that none of its operations wrote.

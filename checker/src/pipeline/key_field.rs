@@ -4,11 +4,14 @@
 //! the key is always suspect. Nearly any field makes a valid history invalid, so that only counts if its name or its
 //! values suggest a key.
 
+use std::time::Instant;
+
 use hashbrown::{HashMap, HashSet};
 use serde_json::Value;
 
+use super::ambiguity::{self, Ambiguity, Detector, Proof, Subject, is_decided};
 use super::key_words::Words;
-use crate::history::ambiguity::{ADVICE, quoted};
+use crate::history::ambiguity::{ADVICE, field_lines, quoted};
 use crate::history::mapping::accesses::{invocations, splits_a_key, written_value};
 use crate::history::mapping::{Kind, is_explained, is_named_like_a_key};
 use crate::history::{History, NODE_FIELDS, Type, ValueId, name};
@@ -22,18 +25,50 @@ pub(super) const POSSIBLE_KEYS: &str = "possible_keys";
 const ENOUGH: usize = 8;
 
 /// Checks a history again with unknown fields as parts of its keys.
-pub(super) fn check_again(history: &History, options: &Options, mut report: Report) -> Report {
-    let is_free_form = history.origin().is_free_form;
-    let is_of_registers = matches!(options.model.name, "register" | "kv");
-    let uses_keys = options.by_key || (is_free_form && is_of_registers && options.model.spans_keys);
-    if report.verdict == Verdict::Unknown || !uses_keys || history.ignored_fields().next().is_none()
-    {
-        return report;
+pub(super) fn settle(history: &History, options: &Options, report: Report) -> Report {
+    let options = &options.without_proof();
+    let started = Instant::now();
+    let check = |keyed: &History, _| {
+        let report = (options.model.check)(keyed, &options.remaining_since(started));
+        report.unwrap_or_else(|reason| Report::unknown(options.model.name, reason))
+    };
+    let detectors: [Detector; 2] = [whole_fields, words];
+    detectors.iter().fold(report, |report, detect| {
+        let found = detect(history, options, &report);
+        ambiguity::settle(report, found, &check)
+    })
+}
+
+/// False if keys do not matter, or the report has no verdict, or the history has no unknown field.
+fn may_matter(history: &History, options: &Options, report: &Report) -> bool {
+    let spans_registers =
+        history.origin().is_free_form && is_of_registers(options) && options.model.spans_keys;
+    report.verdict != Verdict::Unknown
+        && (options.by_key || spans_registers)
+        && history.ignored_fields().next().is_some()
+}
+
+fn is_of_registers(options: &Options) -> bool {
+    matches!(options.model.name, "register" | "kv")
+}
+
+/// True if each read returns the value of one write.
+fn reads_values(history: &History, options: &Options) -> bool {
+    is_of_registers(options) && !history.functions().iter().any(|f| f.ends_with("append"))
+}
+
+fn whole_fields<'a>(
+    history: &'a History,
+    options: &'a Options,
+    report: &Report,
+) -> Vec<Ambiguity<'a>> {
+    if !may_matter(history, options, report) {
+        return Vec::new();
     }
+    let is_free_form = history.origin().is_free_form;
     let has_keys = history.key_column().iter().any(|key| !key.is_null());
     let is_invalid = report.verdict == Verdict::Invalid;
-    let reads_values =
-        is_of_registers && !history.functions().iter().any(|f| f.ends_with("append"));
+    let reads_values = reads_values(history, options);
     let is_suspect = |field: &&str| {
         let is_named = is_named_like_a_key(field);
         if !is_free_form && (!has_keys || !(is_named || reads_values)) {
@@ -69,42 +104,29 @@ pub(super) fn check_again(history: &History, options: &Options, mut report: Repo
         is_possible && (is_named || repeats(history, &column))
     };
     let suspects: Vec<&str> = history.ignored_fields().filter(is_suspect).collect();
-    let options = Options {
-        explain: false,
-        certify: false,
-        ..options.clone()
+    let joins = is_free_form && is_invalid;
+    let ambiguity = |fields: Vec<&'a str>| {
+        let note = (joins && fields == suspects[..1]).then(|| {
+            format!(
+                "the history is also invalid if the field {:?} is a part of the key, but this proof assumes that it is not",
+                fields[0]
+            )
+        });
+        Ambiguity {
+            counts: if is_free_form { |_| true } else { is_decided },
+            proof: Proof::Own(note),
+            ..Ambiguity::new(subject(history, &fields), move || {
+                Some(keyed(
+                    history,
+                    fields.iter().map(|it| history.ignored_column(it)),
+                ))
+            })
+        }
     };
-    for fields in combinations(&suspects, is_free_form && is_invalid) {
-        let columns = fields.iter().map(|field| history.ignored_column(field));
-        let other = (options.model.check)(&keyed(history, columns), &options).map(|it| it.verdict);
-        let verdict = match other {
-            Ok(Verdict::Unknown) | Err(_) if is_free_form => "undecided",
-            Ok(verdict) if ![Verdict::Unknown, report.verdict].contains(&verdict) => verdict.name(),
-            _ => continue,
-        };
-        let reason = reason(history, &fields, verdict);
-        report.details[POSSIBLE_KEYS] = fields.into();
-        return report.without_verdict(reason);
-    }
-    if is_free_form
-        && is_invalid
-        && reads_values
-        && !has_keys
-        && let Some(field) = field_with_key_inside(history, &options)
-    {
-        report.details[POSSIBLE_KEYS] = [field].into();
-        return report.without_verdict(format!(
-            "the history has no keys, and the verdict depends on whether a word in the unknown field {field:?} is one: in a \
-             mapping, write `{field}.path: key` for a URL, `{field}.NAME: key` for a part of an object, or else `{field}: ignore`"
-        ));
-    }
-    if let Some(field) = suspects.first().filter(|_| is_free_form && is_invalid) {
-        report.notes.push(format!(
-            "the history is also invalid if the field {field:?} is a part of the key, but this \
-             proof assumes that it is not"
-        ));
-    }
-    report
+    combinations(&suspects, joins)
+        .into_iter()
+        .map(ambiguity)
+        .collect()
 }
 
 /// Each field alone. With `joins`, also all together, and all but one, which may only seem to be a part of the key.
@@ -119,21 +141,40 @@ fn combinations<'a>(fields: &[&'a str], joins: bool) -> Vec<Vec<&'a str>> {
     all
 }
 
-/// An unknown field, such as a URL or a request, of which one word removes a violation if it is the key.
-fn field_with_key_inside<'a>(history: &'a History, options: &Options) -> Option<&'a str> {
-    let removes_violation = |words: Vec<ValueId>| {
-        splits_a_key(history, &words)
-            && repeats(history, &words)
-            && Agreement::of(history, &words, &options.initial).allows_key(false)
-            && (options.model.check)(&keyed(history, [words]), options)
-                .is_ok_and(|it| it.verdict != Verdict::Invalid)
+/// The words of unknown fields, such as URLs or requests, that may remove a violation as the key.
+fn words<'a>(history: &'a History, options: &'a Options, report: &Report) -> Vec<Ambiguity<'a>> {
+    let applies = report.verdict == Verdict::Invalid
+        && may_matter(history, options, report)
+        && history.origin().is_free_form
+        && reads_values(history, options)
+        && history.key_column().iter().all(|key| key.is_null());
+    if !applies {
+        return Vec::new();
+    }
+    let fits = |(_, column): &(&str, Vec<ValueId>)| {
+        splits_a_key(history, column)
+            && repeats(history, column)
+            && Agreement::of(history, column, &options.initial).allows_key(false)
     };
-    let words = Words::of(history);
-    let mut candidates = words.possible_keys();
-    candidates.find_map(|(field, column)| removes_violation(column).then_some(field))
+    let ambiguity = |(field, column): (&str, Vec<ValueId>)| {
+        let subject = Subject {
+            reason: format!(
+                "the history has no keys, and the verdict depends on whether a word in the unknown field {field:?} is one: in a \
+                 mapping, write `{field}.path: key` for a URL, `{field}.NAME: key` for a part of an object, or else `{field}: ignore`"
+            ),
+            lines: field_lines(field, &["ignore"]),
+            detail: Some((POSSIBLE_KEYS, [field].into())),
+        };
+        Ambiguity::new(subject, move || Some(keyed(history, [column.clone()])))
+    };
+    Words::of(history)
+        .possible_keys()
+        .filter(fits)
+        .map(ambiguity)
+        .collect()
 }
 
-fn reason(history: &History, fields: &[&str], verdict: &str) -> String {
+fn subject(history: &History, fields: &[&str]) -> Subject {
     let field = fields[0];
     let known = history
         .origin()
@@ -149,8 +190,8 @@ fn reason(history: &History, fields: &[&str], verdict: &str) -> String {
         .ignored_column(field)
         .into_iter()
         .find(|it| !it.is_null());
-    format!(
-        "the field {field:?} is unknown, and the history is {verdict} if its values, such as {}, are {}: use --field \
+    let reason = format!(
+        "the field {field:?} is unknown, and the verdict depends on whether its values, such as {}, are {}: use --field \
          key={}, or --field ignore={field}, or {ADVICE}",
         quoted(&name(history.values().value(example.unwrap_or_default()))),
         if parts.len() > 1 {
@@ -159,7 +200,15 @@ fn reason(history: &History, fields: &[&str], verdict: &str) -> String {
             "the key"
         },
         parts.join(",key="),
-    )
+    );
+    let lines = fields
+        .iter()
+        .flat_map(|it| field_lines(it, &["key", "ignore"]));
+    Subject {
+        reason,
+        lines: lines.collect(),
+        detail: Some((POSSIBLE_KEYS, fields.into())),
+    }
 }
 
 /// The history with these columns added to its keys.

@@ -2,6 +2,7 @@
 
 use hashbrown::{HashMap, HashSet};
 
+use super::ambiguity::{Ambiguity, Subject};
 use super::questions::is_initial;
 use crate::history::mapping::accesses::{self, ReadOrWrite, accesses, written_values};
 use crate::history::mapping::{Kind, is_explained};
@@ -119,12 +120,17 @@ impl<'a> Words<'a> {
     }
 }
 
-/// The reason to doubt a verdict if reads seem to spell their keys differently from other operations.
-pub(super) fn other_spelling(
-    history: &History,
-    options: &Options,
+/// Reads that seem to spell their keys differently from other operations.
+pub(super) fn spellings<'a>(
+    history: &'a History,
+    options: &'a Options,
     report: &Report,
-) -> Option<String> {
+) -> Vec<Ambiguity<'a>> {
+    let subject = other_spelling(history, options, report).map(|it| Subject::new(it, Vec::new()));
+    Vec::from_iter(subject.map(Ambiguity::unchecked))
+}
+
+fn other_spelling(history: &History, options: &Options, report: &Report) -> Option<String> {
     const ADVICE: &str = "in a mapping, give `key` to each field that has it; `url.path: key` leaves out the parameters of a URL, and \
                           `\"/kv/*/cas\": value` under `outcomes` the text around a key";
     if report.verdict == Verdict::Unknown

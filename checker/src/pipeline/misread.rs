@@ -5,23 +5,9 @@
 
 use serde_json::Value;
 
-use crate::history::{Call, History, NODE_FIELDS, Outcome, Process, Subject, Type, ValueId};
+use crate::history::{Call, History, NODE_FIELDS, Outcome, Process, Type, ValueId};
 use crate::model::confirmation::{changes, kind};
 use crate::model::{Model, Operation};
-
-/// The reason for an unknown verdict if a part of the recording was not read, or is missing from a copy.
-pub(super) fn incomplete(model: &Model, history: &History, is_invalid: bool) -> Option<String> {
-    history.ambiguities().iter().find_map(|subject| match subject {
-        Subject::Unread(what, _) => Some(format!(
-            "{what} is not understood, and may change the verdict: remove it if it does not matter"
-        )),
-        Subject::Lost(field) if is_invalid && !has_key_and_answer(model, history) => Some(format!(
-            "the original's field {field:?}, which this copy lacks, may have the keys or the answers: name it in a \
-             mapping, if only as `ignore`, and convert the original again"
-        )),
-        _ => None,
-    })
-}
 
 /// True if an operation has read a value from a key. Otherwise the real keys or answers may be in
 /// an unknown field.

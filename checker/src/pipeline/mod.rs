@@ -10,20 +10,18 @@
 //! 5. [`initial`] suggests an initial value that would explain a violation.
 //! 6. An [`excerpt`] is checked again for the anomalies that it can prove.
 //! 7. [`blame`] names the [`culprit`] of a violation.
-//! 8. [`doubts`] repeats all this for each other way in which the file can be read, and for the answers
-//!    to its open [`questions`]. It also looks for an unknown [`value_field`], and compares the [`key_words`] of reads
-//!    and writes.
+//! 8. All this is repeated for the other readings of each [`ambiguity`] that the [`DETECTORS`] find.
 //! 9. If the recorded times are uncertain, [`narrowing`] repeats all this with shorter intervals.
 //!
 //! Before them, [`choice`] picks a model if none was named, and [`spelling`] gives operations its names.
 //! After them, [`sources`] relates the report to the user's file.
 
+pub(crate) mod ambiguity;
 mod answers;
 mod booleans;
 pub(crate) mod choice;
 mod conventions;
 mod culprit;
-mod doubts;
 pub(crate) mod evidence;
 mod excerpt;
 mod initial;
@@ -32,6 +30,7 @@ mod key_words;
 pub(crate) mod misread;
 pub(crate) mod narrowing;
 pub(crate) mod questions;
+mod recording;
 pub(crate) mod sources;
 pub(crate) mod spelling;
 mod value_field;
@@ -47,15 +46,63 @@ use crate::model::link::Custom;
 use crate::model::options::Options;
 use crate::model::survey::{self, Survey};
 use crate::report::{Report, Verdict};
+use ambiguity::{Detector, Subject, withdraw};
 use evidence::Evidence;
+
+/// The readings of each are checked with all before it.
+const DETECTORS: [Detector; 9] = [
+    recording::unchecked,
+    recording::ties,
+    recording::rounding,
+    recording::order,
+    questions::outcomes,
+    value_field::fields,
+    key_words::spellings,
+    value_field::spellings,
+    questions::placeholders,
+];
 
 /// Checks a history with its times as recorded.
 fn check(history: &History, options: &Options) -> Report {
-    doubts::check(
-        &spelling::apply(&options.model, history),
+    let history = spelling::apply(&options.model, history);
+    let mut report = check_readings(&history, options, &DETECTORS, &check_reading);
+    initial::add_note(&mut report);
+    report
+}
+
+/// Checks a history with a check that knows no model of ours.
+pub(crate) fn check_with(
+    history: &History,
+    options: &Options,
+    check: &dyn Fn(&History, &Options) -> Report,
+) -> Report {
+    check_readings(
+        history,
         options,
-        check_reading,
+        &[recording::unchecked, questions::outcomes],
+        check,
     )
+}
+
+/// Checks all readings within one budget.
+fn check_readings(
+    history: &History,
+    options: &Options,
+    detectors: &[Detector],
+    check: &dyn Fn(&History, &Options) -> Report,
+) -> Report {
+    let started = Instant::now();
+    ambiguity::check(history, options, detectors, true, &|history, explain| {
+        let options = options.remaining_since(started);
+        check(
+            history,
+            &if explain {
+                options
+            } else {
+                options.without_proof()
+            },
+        )
+    })
 }
 
 /// Checks one reading of a history.
@@ -72,16 +119,7 @@ fn check_reading(history: &History, options: &Options) -> Report {
     {
         blame::add(&mut report);
     }
-    match misread::incomplete(&options.model, history, report.verdict == Verdict::Invalid) {
-        Some(reason) => {
-            let figures = report.figures;
-            Report {
-                figures,
-                ..Report::unknown(&report.model, reason)
-            }
-        }
-        None => report,
-    }
+    report
 }
 
 fn check_built_in(history: &History, options: &Options) -> Report {
@@ -135,7 +173,7 @@ fn check_custom(history: &History, options: &Options) -> Report {
         evidence.apply(&model, &mut report);
     }
     if history.origin().is_free_form {
-        report = key_field::check_again(&history, &options, report);
+        report = key_field::settle(&history, &options, report);
     }
     report
 }
@@ -165,9 +203,9 @@ fn check_completed(history: &History, unknown_argument: Option<u32>, options: &O
         report = check_strictly(&before, &options());
         if report.verdict != Verdict::Invalid {
             let index = history.index(row as usize);
-            return report.without_verdict(format!(
-                "op {index} may have written any value: it has no argument and no answer"
-            ));
+            let reason =
+                format!("op {index} may have written any value: it has no argument and no answer");
+            return withdraw(report, Subject::new(reason, Vec::new()));
         }
     }
     if history.extent != Extent::Whole {
@@ -178,7 +216,7 @@ fn check_completed(history: &History, unknown_argument: Option<u32>, options: &O
         evidence.add(&model, history, &options().initial);
         evidence.apply(&model, &mut report);
     }
-    let report = key_field::check_again(history, &options(), report);
+    let report = key_field::settle(history, &options(), report);
     initial::suggest(history, &options(), report)
 }
 
@@ -204,7 +242,7 @@ fn check_strictly(history: &History, options: &Options) -> Report {
         is_invalid.then(|| misread::false_alarm(&model, history, &options.initial))?
     });
     match misread {
-        Some(reason) => report.without_verdict(reason),
+        Some(reason) => withdraw(report, Subject::new(reason, Vec::new())),
         None => report,
     }
 }

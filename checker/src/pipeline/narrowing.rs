@@ -31,10 +31,12 @@
 //! The proof has one exception: `set-full` tells a lost element from a stale one by the read that
 //! began last. Of two reads that began within the uncertainty, either may count as the last.
 
+use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use hashbrown::HashMap;
 
+use super::ambiguity::{self, Ambiguity, Subject};
 use crate::history::{Call, History, Outcome};
 use crate::model::options::{Options, Uncertainty};
 use crate::report::{Report, Verdict};
@@ -50,15 +52,33 @@ pub(crate) fn check(history: &History, options: &Options) -> Report {
     if widened.verdict != Verdict::Valid || !uses_real_time(options) {
         return widened;
     }
-    let Err(why) = confirm(history, options, uncertainty, started) else {
-        return widened;
+    let subject = |why: &str| {
+        let reason = format!(
+            "no violation found, but clock uncertainty may hide one: {why}; {}",
+            uncertainty.advice
+        );
+        Subject::new(reason, Vec::new())
     };
-    let advice = uncertainty.advice;
-    let reason = format!("no violation found, but clock uncertainty may hide one: {why}; {advice}");
-    Report {
-        figures: widened.figures,
-        ..Report::unknown(options.model.name, reason)
-    }
+    let narrowed = match narrow(history, options, uncertainty) {
+        Ok(narrowed) => Cell::new(Some(narrowed)),
+        Err(why) => return ambiguity::withdraw(widened, subject(&why)),
+    };
+    let largest = Duration::from_nanos(uncertainty.by_second_ns.iter().copied().max().unwrap_or(0));
+    let found = Ambiguity {
+        subject: Box::new(|objection| {
+            let verdict = match (objection.other.verdict, &objection.other.reason) {
+                (Verdict::Unknown, Some(reason)) => format!("undecided ({reason})"),
+                _ => "inconsistent".to_owned(),
+            };
+            subject(&format!(
+                "with each interval narrowed by up to {largest:.1?}, the history is {verdict}"
+            ))
+        }),
+        ..Ambiguity::new(Subject::default(), || narrowed.take())
+    };
+    ambiguity::settle(widened, [found], &|other, _| {
+        super::check(other, &options.without_proof().remaining_since(started))
+    })
 }
 
 fn uses_real_time(options: &Options) -> bool {
@@ -67,29 +87,6 @@ fn uses_real_time(options: &Options) -> bool {
         return expect.level != expect.level.without_real_time() || expect.assume.linearizable_keys;
     }
     options.model.needs_real_time && !options.model.tolerates_uncertain_times
-}
-
-/// Succeeds if the narrowed history is valid.
-fn confirm(
-    history: &History,
-    options: &Options,
-    uncertainty: &Uncertainty,
-    started: Instant,
-) -> Result<(), String> {
-    let narrowed = narrow(history, options, uncertainty)?;
-    let mut options = options.remaining_since(started);
-    options.explain = false;
-    options.certify = false;
-    let report = super::check(&narrowed, &options);
-    let largest = uncertainty.by_second_ns.iter().copied().max();
-    let largest = Duration::from_nanos(largest.unwrap_or(0));
-    let what = format!("with each interval narrowed by up to {largest:.1?}, the history is");
-    let reason = report.reason.unwrap_or_default();
-    match report.verdict {
-        Verdict::Valid => Ok(()),
-        Verdict::Invalid => Err(format!("{what} inconsistent")),
-        Verdict::Unknown => Err(format!("{what} undecided ({reason})")),
-    }
 }
 
 fn narrow(

@@ -5,19 +5,20 @@
 //! an operation succeeded, or it had no effect and saw that there was no value or another one. Most questions
 //! allow only one of these two, so one more check answers them all.
 
+use std::rc::Rc;
+
 use hashbrown::{HashMap, HashSet};
 use serde_json::{Value, json};
 
+use super::ambiguity::{Ambiguity, MAPPING_LINES, Objection, Proof, Subject, is_decided};
 use super::conventions;
-use crate::history::ambiguity::{ADVICE, Outcomes, Question};
-use crate::history::mapping::{Kind, odd_answers, odd_answers_besides};
-use crate::history::{History, Type, ValueId};
+use super::recording::field_with;
+use crate::history::ambiguity::{ADVICE, Outcomes, Question, quoted};
+use crate::history::mapping::{Kind, odd_answers, odd_answers_besides, odd_conditions};
+use crate::history::{History, Type, ValueId, name};
 use crate::model::Model;
 use crate::model::options::Options;
 use crate::report::{Report, Verdict};
-
-/// Checks a history. A violation is explained if the flag is set.
-type Check<'a> = &'a dyn Fn(&History, bool) -> Report;
 
 /// A completion, and the question about it.
 type Open<'a> = (usize, &'a Question);
@@ -28,13 +29,67 @@ pub(super) const QUESTIONS: &str = "questions";
 /// Further readings are checked while they have at most this many ops together.
 const SPARE_OPS: usize = 1_000;
 
-pub(crate) fn check(history: &History, options: &Options, check: Check) -> Report {
-    let report = check(history, true);
-    match report.verdict {
-        Verdict::Valid => confirm_valid(history, &options.model, report, check),
-        Verdict::Invalid => confirm_invalid(history, options, report, check),
-        Verdict::Unknown => report,
+/// The outcomes that are open.
+pub(super) fn outcomes<'a>(
+    history: &'a History,
+    options: &'a Options,
+    report: &Report,
+) -> Vec<Ambiguity<'a>> {
+    Vec::from_iter(match report.verdict {
+        Verdict::Valid => strictest(history, &options.model),
+        Verdict::Invalid => most_lenient(history, options, report),
+        Verdict::Unknown => None,
+    })
+}
+
+/// The odd values that a `cas` expects, such as `(nil)`, which may stand for no value.
+pub(super) fn placeholders<'a>(
+    history: &'a History,
+    options: &'a Options,
+    report: &Report,
+) -> Vec<Ambiguity<'a>> {
+    if report.verdict == Verdict::Unknown || !history.origin().is_free_form {
+        return Vec::new();
     }
+    let pair = |row: usize| {
+        history
+            .values()
+            .pair(history.row(row).value)
+            .unwrap_or_default()
+    };
+    let mut rows = odd_conditions(history);
+    rows.retain(|row| !is_initial_value(&pair(*row)[0], options));
+    let Some(&first) = rows.first() else {
+        return Vec::new();
+    };
+    let value = name(pair(first)[0].take());
+    let field = field_with(history, "old").unwrap_or("value");
+    let reason = format!(
+        "the verdict depends on whether {} in the field {field:?} ({}) stands for no value: under `outcomes` in a mapping, give \
+         it the meaning `empty` if it does, or else `ok`",
+        quoted(&value),
+        history.place(first)
+    );
+    let lines = ["empty", "ok"].map(|it| json!({"outcomes": {field: {&value: it}}}));
+    vec![Ambiguity::new(
+        Subject::new(reason, lines.into()),
+        move || {
+            let mut other = history.clone();
+            for call in history.calls().unwrap_or_default().iter() {
+                let row = call.invoke as usize;
+                if rows.binary_search(&row).is_ok() {
+                    let argument = other.values_mut().intern(&json!([null, pair(row)[1]]));
+                    let echo = call
+                        .completion()
+                        .filter(|end| history.row(*end).value == history.row(row).value);
+                    for row in echo.into_iter().chain([row]) {
+                        other.set_value(row, argument);
+                    }
+                }
+            }
+            Some(other)
+        },
+    )]
 }
 
 /// Adds the open questions to a report that has no verdict for another reason, which they may have caused.
@@ -49,7 +104,10 @@ pub(crate) fn mention(history: &History, options: &Options, report: &mut Report)
         .chain(odd.iter().map(|it| (it.0, &it.1)))
         .collect();
     if !open.is_empty() {
-        let list = list(history, &open, report);
+        let (list, stored, lines) = list(history, &open);
+        report.details[QUESTIONS] = stored;
+        let known = report.details[MAPPING_LINES].as_array().cloned();
+        report.details[MAPPING_LINES] = known.into_iter().flatten().chain(lines).collect();
         let reason = report.reason.take().unwrap_or_default();
         report.reason = Some(if reason.ends_with(ADVICE) {
             format!("{reason}; also open: {list}")
@@ -59,20 +117,18 @@ pub(crate) fn mention(history: &History, options: &Options, report: &mut Report)
     }
 }
 
-fn confirm_valid(history: &History, model: &Model, report: Report, check: Check) -> Report {
+fn strictest<'a>(history: &'a History, model: &'a Model) -> Option<Ambiguity<'a>> {
     let open: Vec<Open> = history.open_rows().collect();
-    if open.is_empty() {
-        return report;
-    }
+    open.first()?;
     // Each question that allows both strict outcomes gets a bit, which is set if its operations succeeded.
     let mut bits: HashMap<(&str, &str), usize> = HashMap::new();
     let has_both = |it: &Question| {
         it.outcomes.intersects(Outcomes::OK) && it.outcomes.intersects(Outcomes::NO_EFFECT)
     };
     let refusals = refusals(history, model);
-    for (row, question) in open.iter().filter(|it| has_both(it.1)) {
-        let answer = refusals[history.function_of(*row)].as_ref();
-        if answer != Some(&Value::Null) || !history.value_column()[*row].is_null() {
+    for &(row, question) in open.iter().filter(|it| has_both(it.1)) {
+        let answer = refusals[history.function_of(row)].as_ref();
+        if answer != Some(&Value::Null) || !history.value_column()[row].is_null() {
             let next = bits.len();
             bits.entry((&question.field, &question.value))
                 .or_insert(next);
@@ -80,32 +136,38 @@ fn confirm_valid(history: &History, model: &Model, report: Report, check: Check)
     }
     let readings = 1_usize << bits.len().min(31);
     if readings > (SPARE_OPS / history.len()).max(2) {
-        return withdrawn(history, report, &open, "may depend");
+        return Some(Ambiguity::unchecked(subject(history, &open, false)));
     }
-    for reading in 0..readings {
+    let read = Rc::new(move |reading: usize, open: &[Open]| {
         let succeeded = |question: &Question| match bits.get(&(&*question.field, &*question.value))
         {
             Some(bit) if has_both(question) => reading >> bit & 1 == 1,
             _ => question.outcomes.intersects(Outcomes::OK),
         };
-        let objection = |open: &[Open]| {
-            let other = check(&strict(history, model, open, &succeeded)?, false);
-            (other.verdict != Verdict::Valid && other.missing_evidence().is_none()).then_some(other)
-        };
-        if let Some(other) = objection(&open) {
-            let decisive = decisive(history, &open, &other, &|it| objection(it).is_some());
-            let verb = if other.verdict == Verdict::Invalid {
-                "depends"
-            } else {
-                "may depend"
-            };
-            return withdrawn(history, report, &decisive, verb);
-        }
-    }
-    report
+        strict(history, model, open, &succeeded)
+    });
+    let (read_some, all) = (read.clone(), move || {
+        history.open_rows().collect::<Vec<_>>()
+    });
+    Some(Ambiguity {
+        subject: Box::new(move |objection| {
+            let decisive = decisive(history, &all(), objection, &|it| {
+                read_some(objection.reading, it)
+            });
+            subject(history, &decisive, is_decided(objection.other))
+        }),
+        readings,
+        read: Box::new(move |reading| read(reading, &open)),
+        counts: |other| other.missing_evidence().is_none(),
+        proof: Proof::Own(None),
+    })
 }
 
-fn confirm_invalid(history: &History, options: &Options, report: Report, check: Check) -> Report {
+fn most_lenient<'a>(
+    history: &'a History,
+    options: &Options,
+    report: &Report,
+) -> Option<Ambiguity<'a>> {
     let model = &options.model;
     let is_unclear = |f: &str| {
         !report.not_understood.is_empty() && (!model.understands(f) || Kind::of(f) == Kind::Delete)
@@ -132,44 +194,47 @@ fn confirm_invalid(history: &History, options: &Options, report: Report, check: 
         Some(it) => it.answer.accepts_all() && !it.may_write() && !is_explained(*row),
         None => false,
     });
+    if odd.is_empty() && history.open_rows().len() == 0 {
+        return None;
+    }
+    let unwritten: Rc<HashSet<usize>> = Rc::new(odd.iter().map(|it| it.0).collect());
+    let odd = Rc::new(odd);
+    let (own_odd, own_unwritten) = (odd.clone(), unwritten.clone());
+    Some(Ambiguity {
+        subject: Box::new(move |objection| {
+            let open = completed(history, &own_odd);
+            let decisive = decisive(history, &open, objection, &|it| {
+                lenient(history, it, &own_unwritten)
+            });
+            let other = objection.other;
+            subject(
+                history,
+                &decisive,
+                is_decided(other) || other.missing_evidence().is_some(),
+            )
+        }),
+        readings: 1,
+        read: Box::new(move |_| lenient(history, &completed(history, &odd), &unwritten)),
+        counts: |_| true,
+        proof: Proof::Other(None),
+    })
+}
+
+/// The odd answers and the open outcomes, but for those that are taken as unknown already.
+fn completed<'a>(history: &'a History, odd: &'a [(usize, Question)]) -> Vec<Open<'a>> {
     let open = odd
         .iter()
         .map(|it| (it.0, &it.1))
         .chain(history.open_rows());
-    let open: Vec<Open> = open
-        .filter(|it| history.row(it.0).type_ != Type::Info)
-        .collect();
-    if open.is_empty() {
-        return report;
-    }
-    let unwritten: HashSet<usize> = odd.iter().map(|it| it.0).collect();
-    let Some(reading) = lenient(history, &open, &unwritten) else {
-        return report;
-    };
-    // Only the proof of this reading is known not to rest on a guess.
-    let other = check(&reading, true);
-    if other.verdict == Verdict::Invalid {
-        return other;
-    }
-    let is_excuse = |open: &[Open]| {
-        lenient(history, open, &unwritten)
-            .is_some_and(|it| check(&it, false).verdict != Verdict::Invalid)
-    };
-    let decisive = decisive(history, &open, &report, &is_excuse);
-    let is_decided = other.verdict == Verdict::Valid || other.missing_evidence().is_some();
-    withdrawn(
-        history,
-        report,
-        &decisive,
-        if is_decided { "depends" } else { "may depend" },
-    )
+    open.filter(|it| history.row(it.0).type_ != Type::Info)
+        .collect()
 }
 
 pub(super) fn is_initial(history: &History, options: &Options, row: usize) -> bool {
     is_initial_value(&history.values().value(history.row(row).value), options)
 }
 
-pub(super) fn is_initial_value(value: &Value, options: &Options) -> bool {
+fn is_initial_value(value: &Value, options: &Options) -> bool {
     let mut by_key = options.initial.as_object().into_iter().flatten();
     *value == options.initial
         || by_key.any(|it| it.1 == value)
@@ -288,9 +353,14 @@ fn lenient(history: &History, open: &[Open], unwritten: &HashSet<usize>) -> Opti
 fn decisive<'a>(
     history: &History,
     open: &[Open<'a>],
-    violation: &Report,
-    changes: &dyn Fn(&[Open]) -> bool,
+    objection: &Objection,
+    read: &dyn Fn(&[Open]) -> Option<History>,
 ) -> Vec<Open<'a>> {
+    let violation = if objection.own.verdict == Verdict::Invalid {
+        objection.own
+    } else {
+        objection.other
+    };
     let keys: HashSet<ValueId> = violation
         .keys
         .iter()
@@ -316,32 +386,26 @@ fn decisive<'a>(
     }
     let alone: Vec<Open> = groups
         .into_iter()
-        .filter(|it| changes(it))
+        .filter(|it| read(it).is_some_and(|other| (objection.changes)(&other)))
         .flatten()
         .copied()
         .collect();
     if alone.is_empty() { near } else { alone }
 }
 
-fn withdrawn(history: &History, report: Report, open: &[Open], verb: &str) -> Report {
-    let mut unknown = Report {
-        figures: report.figures,
-        notes: report
-            .notes
-            .into_iter()
-            .filter(|it| it.contains("--initial"))
-            .collect(),
-        ..Report::new(&report.model, Verdict::Unknown)
-    };
-    let list = list(history, open, &mut unknown);
-    unknown.reason = Some(format!(
-        "the verdict {verb} on the meaning of {list}; {ADVICE}"
-    ));
-    unknown
+/// `is_certain` is false if the other reading has no verdict.
+fn subject(history: &History, open: &[Open], is_certain: bool) -> Subject {
+    let (list, stored, lines) = list(history, open);
+    let verb = if is_certain { "depends" } else { "may depend" };
+    Subject {
+        reason: format!("the verdict {verb} on the meaning of {list}; {ADVICE}"),
+        lines,
+        detail: Some((QUESTIONS, stored)),
+    }
 }
 
-/// Names the most frequent questions, and adds them to the details of a report.
-fn list(history: &History, open: &[Open], report: &mut Report) -> String {
+/// The most frequent questions: in words, for the details of a report, and as lines of a mapping.
+fn list(history: &History, open: &[Open]) -> (String, Value, Vec<Value>) {
     const NAMED_MAX: usize = 3;
     const STORED_MAX: usize = 20;
     let mut counts: HashMap<(&str, &str), (Open, usize)> = HashMap::with_capacity(open.len());
@@ -357,7 +421,10 @@ fn list(history: &History, open: &[Open], report: &mut Report) -> String {
     let stored = counts.iter().map(|((_, it), count)| {
         json!({"field": it.field, "value": it.value, "outcomes": it.outcomes.names(), "count": count})
     });
-    report.details[QUESTIONS] = stored.collect();
+    let lines = counts.iter().flat_map(|((_, it), _)| {
+        let line = |outcome| json!({"outcomes": {&it.field: {&it.value: outcome}}});
+        it.outcomes.names().into_iter().map(line)
+    });
     let named = counts
         .iter()
         .take(NAMED_MAX)
@@ -366,9 +433,10 @@ fn list(history: &History, open: &[Open], report: &mut Report) -> String {
             more => format!("{question} ({} and {more} more)", history.place(*row)),
         });
     let named = named.collect::<Vec<_>>().join(", ");
-    match total.saturating_sub(NAMED_MAX) {
+    let named = match total.saturating_sub(NAMED_MAX) {
         0 => named,
         1 => format!("{named} and 1 other value"),
         more => format!("{named} and {more} other values"),
-    }
+    };
+    (named, stored.collect(), lines.collect())
 }

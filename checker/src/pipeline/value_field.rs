@@ -3,27 +3,27 @@
 use hashbrown::{HashMap, HashSet};
 use serde_json::Value;
 
+use super::ambiguity::{Ambiguity, Subject};
 use super::key_field::POSSIBLE_KEYS;
 use super::questions::{QUESTIONS, is_initial};
-use crate::history::ambiguity::{ADVICE, quoted};
+use crate::history::ambiguity::{ADVICE, field_lines, quoted};
 use crate::history::mapping::accesses::{self, ReadOrWrite, accesses, written_value};
 use crate::history::mapping::{Kind, is_explained};
 use crate::history::operation::abridged;
 use crate::history::{History, Process, Type, ValueId, name};
-use crate::model::Model;
 use crate::model::options::Options;
 use crate::report::{Report, Verdict};
 
 /// So many reads show how answers are recorded.
 const READS_MIN: usize = 8;
 
-/// The reason for an unknown verdict, if an unknown field may hold values that change it.
-pub(super) fn doubt(
-    history: &History,
-    model: &Model,
+/// The unknown fields that may have the arguments or the answers.
+pub(super) fn fields<'a>(
+    history: &'a History,
+    options: &'a Options,
     report: &Report,
-    check: &dyn Fn(&History) -> Report,
-) -> Option<String> {
+) -> Vec<Ambiguity<'a>> {
+    let model = &options.model;
     let verdict = report.verdict;
     // Values in an unknown field also look like outcomes or keys, and this is the better explanation.
     let has_other_reason = verdict == Verdict::Unknown
@@ -33,7 +33,7 @@ pub(super) fn doubt(
         || !history.origin().is_free_form
         || history.ignored_fields().next().is_none()
     {
-        return None;
+        return Vec::new();
     }
     let kinds: Vec<Kind> = history.functions().iter().map(|f| Kind::of(f)).collect();
     let is_read = |row: &usize| kinds[history.function_of(*row)] == Kind::Read;
@@ -49,11 +49,12 @@ pub(super) fn doubt(
     let is_zero = |value: ValueId| history.values().is_zero(value);
     let has_answers = reads().any(|row| !is_zero(recorded[row]));
     let operations = model.operations_of(history);
-    let mut fields = history.ignored_fields().filter(|it| !is_explained(it));
-    fields.find_map(|field| {
+    let ambiguity = |field: &str| {
         let column = history.ignored_column(field);
         let cell = |row: usize| column[row];
-        let reason = |row: usize, what| reason(history, field, (row, cell(row)), what);
+        let unchecked = |row: usize, what| {
+            Ambiguity::unchecked(subject(history, field, (row, cell(row)), what))
+        };
         let Some(first) = reads().find(|&row| !is_zero(cell(row))) else {
             let lacks_argument = |row: &usize| {
                 let function = history.function_of(*row);
@@ -67,7 +68,7 @@ pub(super) fn doubt(
             let row = writes()
                 .filter(lacks_argument)
                 .find(|&row| !cell(row).is_null())?;
-            return Some(reason(row, "the arguments"));
+            return Some(unchecked(row, "the arguments"));
         };
         // Writes may have an acknowledgement in it.
         let mut of_writes = writes().map(cell).filter(|it| !is_zero(*it));
@@ -93,7 +94,7 @@ pub(super) fn doubt(
             let varies = column.iter().any(|it| *it != column[0]);
             let is_suspect =
                 lacks_values || (varies && has_values) || (is_for_reads && may_be_derived);
-            return is_suspect.then(|| reason(first, "the answers"));
+            return is_suspect.then(|| unchecked(first, "the answers"));
         }
         // Real answers mostly agree with what the test expected.
         let agreeing = reads().filter(|&row| cell(row) == recorded[row]).count();
@@ -101,19 +102,33 @@ pub(super) fn doubt(
         let differing = reads()
             .find(|&row| cell(row) != recorded[row])
             .filter(|_| is_suspect)?;
-        let mut other = history.clone();
-        reads().for_each(|row| other.set_value(row, cell(row)));
-        (verdict == Verdict::Unknown || check(&other).verdict != verdict)
-            .then(|| reason(differing, "the answers"))
-    })
+        let answers: Vec<(usize, ValueId)> = reads().map(|row| (row, cell(row))).collect();
+        Some(Ambiguity {
+            readings: usize::from(verdict != Verdict::Unknown),
+            read: Box::new(move |_| {
+                let mut other = history.clone();
+                answers.iter().for_each(|it| other.set_value(it.0, it.1));
+                Some(other)
+            }),
+            ..unchecked(differing, "the answers")
+        })
+    };
+    let fields = history.ignored_fields().filter(|it| !is_explained(it));
+    fields.filter_map(ambiguity).collect()
 }
 
-/// The reason to doubt a violation if reads and writes seem to spell their values differently.
-pub(super) fn unrelated_answers(
-    history: &History,
-    options: &Options,
+/// Reads and writes that seem to spell their values differently.
+pub(super) fn spellings<'a>(
+    history: &'a History,
+    options: &'a Options,
     report: &Report,
-) -> Option<String> {
+) -> Vec<Ambiguity<'a>> {
+    let subject =
+        unrelated_answers(history, options, report).map(|it| Subject::new(it, Vec::new()));
+    Vec::from_iter(subject.map(Ambiguity::unchecked))
+}
+
+fn unrelated_answers(history: &History, options: &Options, report: &Report) -> Option<String> {
     let origin = history.origin();
     let appends = history.functions().iter().any(|f| f.ends_with("append"));
     if report.verdict != Verdict::Invalid
@@ -199,11 +214,12 @@ fn part_of_an_argument(history: &History) -> Option<[usize; 2]> {
     })
 }
 
-fn reason(history: &History, field: &str, (row, value): (usize, ValueId), what: &str) -> String {
+fn subject(history: &History, field: &str, (row, value): (usize, ValueId), what: &str) -> Subject {
     let value = quoted(&name(history.values().value(value)));
-    format!(
+    let reason = format!(
         "the field {field:?} is unknown, and the verdict depends on whether it has {what}, such as \
          {value} ({}); {ADVICE}",
         history.place(row)
-    )
+    );
+    Subject::new(reason, field_lines(field, &["input", "output", "ignore"]))
 }

@@ -1,0 +1,182 @@
+//! A verdict must not rest on a guess. Detectors return what is ambiguous, [`settle`] checks the other readings, and
+//! [`withdraw`] takes back a verdict that one of them changes.
+
+use serde_json::{Value, json};
+
+use crate::history::History;
+use crate::model::options::Options;
+use crate::report::{Report, Verdict};
+
+/// The field of a report's details for the [`Subject::lines`].
+pub(crate) const MAPPING_LINES: &str = "mapping_lines";
+
+/// The field of a report's details for an initial value that the first reads suggest, and the verdict with it.
+pub(super) const SUGGESTED_INITIAL: &str = "suggested_initial";
+
+/// Checks a history within what is left of the budget. A violation is explained if the flag is set.
+pub(super) type Check<'a> = &'a dyn Fn(&History, bool) -> Report;
+
+/// Finds what may change the verdict of a report.
+pub(super) type Detector = for<'a> fn(&'a History, &'a Options, &Report) -> Vec<Ambiguity<'a>>;
+
+/// Something that can be read in several ways, of which a report has assumed one.
+pub(super) struct Ambiguity<'a> {
+    /// Only called if the verdict is withdrawn.
+    pub(super) subject: Box<dyn FnOnce(&Objection) -> Subject + 'a>,
+    /// The number of other readings. 0 if they cannot be checked, so that no verdict stands.
+    pub(super) readings: usize,
+    /// The history in each of them. None if it is the same.
+    pub(super) read: Box<dyn Fn(usize) -> Option<History> + 'a>,
+    /// False for a different verdict that is no reason to doubt.
+    pub(super) counts: fn(&Report) -> bool,
+    pub(super) proof: Proof,
+}
+
+/// What is ambiguous, as a report says it.
+#[derive(Default)]
+pub(super) struct Subject {
+    pub(super) reason: String,
+    /// For each reading that a mapping can state: that line, as JSON.
+    pub(super) lines: Vec<Value>,
+    /// A field for the report's details.
+    pub(super) detail: Option<(&'static str, Value)>,
+}
+
+/// The proof of a violation that all readings have.
+pub(super) enum Proof {
+    /// That of the report, perhaps with a note.
+    Own(Option<String>),
+    /// That of the other reading, which allows the most. With a note, it is only taken if it cites other operations.
+    Other(Option<String>),
+}
+
+/// A reading that changes a verdict.
+pub(super) struct Objection<'a> {
+    pub(super) reading: usize,
+    pub(super) own: &'a Report,
+    pub(super) other: &'a Report,
+    /// True if a further reading changes the verdict too.
+    pub(super) changes: &'a dyn Fn(&History) -> bool,
+}
+
+impl Subject {
+    pub(super) fn new(reason: impl Into<String>, lines: Vec<Value>) -> Self {
+        Subject {
+            reason: reason.into(),
+            lines,
+            detail: None,
+        }
+    }
+}
+
+impl<'a> Ambiguity<'a> {
+    /// One whose other readings cannot be checked.
+    pub(super) fn unchecked(subject: Subject) -> Self {
+        Ambiguity {
+            readings: 0,
+            ..Ambiguity::new(subject, || None)
+        }
+    }
+
+    /// One with one other reading.
+    pub(super) fn new(subject: Subject, read: impl Fn() -> Option<History> + 'a) -> Self {
+        Ambiguity {
+            subject: Box::new(|_| subject),
+            readings: 1,
+            read: Box::new(move |_| read()),
+            counts: |_| true,
+            proof: Proof::Own(None),
+        }
+    }
+}
+
+/// Checks a history in all its readings. Those of each detector are checked with the detectors before it.
+pub(super) fn check(
+    history: &History,
+    options: &Options,
+    detectors: &[Detector],
+    explain: bool,
+    plain: Check,
+) -> Report {
+    let mut report = plain(history, explain);
+    for (at, detect) in detectors.iter().enumerate() {
+        let inner = |other: &History, is_proof| {
+            check(other, options, &detectors[..at], explain && is_proof, plain)
+        };
+        let found = detect(history, options, &report);
+        report = settle(report, found, &inner);
+    }
+    report
+}
+
+/// The report, unless another reading has another verdict.
+pub(super) fn settle<'a>(
+    mut report: Report,
+    found: impl IntoIterator<Item = Ambiguity<'a>>,
+    check: Check,
+) -> Report {
+    for ambiguity in found {
+        let verdict = report.verdict;
+        let objects = |other: &Report| other.verdict != verdict && (ambiguity.counts)(other);
+        let changes = |history: &History| objects(&check(history, false));
+        let explains = matches!(ambiguity.proof, Proof::Other(_));
+        let mut last = (ambiguity.readings == 0).then(|| (0, report.clone()));
+        let mut stands = ambiguity.readings > 0;
+        for reading in 0..ambiguity.readings {
+            if stands && let Some(history) = (ambiguity.read)(reading) {
+                let other = check(&history, explains);
+                stands = !objects(&other);
+                last = Some((reading, other));
+            }
+        }
+        match (last, ambiguity.proof) {
+            (Some((reading, other)), _) if !stands => {
+                let objection = Objection {
+                    reading,
+                    own: &report,
+                    other: &other,
+                    changes: &changes,
+                };
+                let subject = (ambiguity.subject)(&objection);
+                return withdraw(report, subject);
+            }
+            (_, Proof::Own(note)) => report.notes.extend(note),
+            (Some((_, other)), Proof::Other(note))
+                if note.is_none() || cited(&other) != cited(&report) =>
+            {
+                report = other;
+                report.notes.extend(note);
+            }
+            _ => {}
+        }
+    }
+    report
+}
+
+fn cited(report: &Report) -> Vec<u64> {
+    let mut indexes: Vec<u64> = report.counterexample.iter().map(|op| op.index).collect();
+    indexes.sort_unstable();
+    indexes
+}
+
+/// A report without a verdict. It keeps only what holds in every reading.
+pub(super) fn withdraw(report: Report, subject: Subject) -> Report {
+    let mut unknown = Report {
+        figures: report.figures,
+        not_understood: report.not_understood,
+        ..Report::unknown(&report.model, subject.reason)
+    };
+    let kept = ["expected", SUGGESTED_INITIAL].map(|name| (name, report.details[name].clone()));
+    let lines = (!subject.lines.is_empty()).then(|| (MAPPING_LINES, json!(subject.lines)));
+    for (name, value) in kept.into_iter().chain(lines).chain(subject.detail) {
+        if !value.is_null() {
+            unknown.details[name] = value;
+        }
+    }
+    unknown
+}
+
+/// For [`Ambiguity::counts`]: true unless the check has not decided.
+pub(super) fn is_decided(report: &Report) -> bool {
+    report.verdict != Verdict::Unknown
+}
