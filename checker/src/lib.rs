@@ -80,7 +80,8 @@ pub fn check(history: &History, options: &Options) -> Report {
                 if let Some(level) = level {
                     options.set_level(level);
                 }
-                pipeline::choice::noted(pipeline::narrowing::check(history, &options))
+                let is_stated = history.origin().stated.model.is_some();
+                pipeline::choice::noted(pipeline::narrowing::check(history, &options), is_stated)
             }
             Err(reason) => {
                 let mut report = Report::unknown(options.model.name, reason);

@@ -308,8 +308,11 @@ impl Clock {
         for (row, stamp) in self.stamps.drain(..) {
             stamps[row] = Some(stamp);
         }
-        let expected =
-            "times in one notation that span at most 500 years, or a few hours without a date";
+        let notation = |stamp: &Option<Stamp>| stamp.as_ref().map(std::mem::discriminant);
+        if stamps.iter().any(|it| notation(it) != notation(&stamps[0])) {
+            return Err(wrong("times in one notation, such as all 10 or all 10ms"));
+        }
+        let expected = "times that span at most 500 years, or a few hours without a date";
         self.convert(history, field, &stamps, true)
             .ok_or_else(|| wrong(expected))
     }

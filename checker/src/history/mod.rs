@@ -17,6 +17,7 @@ pub(crate) mod mapping;
 mod op;
 pub(crate) mod operation;
 pub(crate) mod order;
+pub(crate) mod stated;
 pub(crate) mod steps;
 mod values;
 

@@ -205,6 +205,13 @@ fn read_and_check(
             .collect());
     }
     notes.push("the history is large: it was checked key by key from disk".into());
+    // A copy states its model at its end.
+    let mut marked = History::new();
+    dropped.marks.apply(&mut marked);
+    let stated = marked.origin().stated.model.as_ref();
+    if stated.is_some() {
+        choice = Some(choice::choose(&marked, needs_levels, None));
+    }
     let mut reports = Vec::new();
     for ((buckets, router), task) in all.into_iter().zip(&routers).zip(tasks) {
         let check = |options| check_buckets(buckets, router, options, deadline, &dropped);
@@ -217,7 +224,9 @@ fn read_and_check(
                 );
                 Report::unknown(name, reason)
             }
-            Some(Ok(model)) => choice::noted(check(task.options.with_model(*model))?),
+            Some(Ok(model)) => {
+                choice::noted(check(task.options.with_model(*model))?, stated.is_some())
+            }
             Some(Err(reason)) => Report::unknown(name, reason),
         };
         report.notes.extend_from_slice(&notes);

@@ -279,6 +279,21 @@ impl Model {
         functions.map(|f| self.operation(f)).collect()
     }
 
+    /// What the mapping of a history says that an operation answers.
+    pub(crate) fn stated_answers(&self, history: &History, f: &str) -> Option<Answers> {
+        let stated = &history.origin().stated.answers;
+        self.operation(f)?
+            .names
+            .iter()
+            .find_map(|it| stated.get(*it))
+            .copied()
+    }
+
+    /// The same, or else what was declared for all operations.
+    pub(crate) fn answers_of(&self, history: &History, f: &str) -> Option<Answers> {
+        self.stated_answers(history, f).or(self.answers)
+    }
+
     /// True if the model understands operations of this name.
     pub fn understands(&self, name: &str) -> bool {
         self.operations.is_empty() || self.operation(name).is_some()

@@ -14,7 +14,7 @@ use hashbrown::{HashMap, HashSet};
 use serde_json::Value;
 
 use super::ambiguity::{self, Ambiguity, Check, Proof, Subject};
-use super::booleans;
+use super::booleans::{self, answer_lines};
 use crate::history::operation::abridged;
 use crate::history::{Call, History, Outcome, Type};
 use crate::model::answers::Answers;
@@ -35,8 +35,20 @@ struct Writes {
 
 /// Checks a history together with the answers to its writes.
 pub(super) fn check(history: &History, model: &Model, check: Check) -> Report {
-    if let Some(meaning) = model.answers.filter(|it| Answers::ALL.contains(it)) {
-        return check_declared(history, model, meaning, check);
+    check_from(history, model, 0, check)
+}
+
+/// The mapping's meanings for the functions before `first` have been applied.
+fn check_from(history: &History, model: &Model, first: usize, check: Check) -> Report {
+    let stated = |function: usize| model.stated_answers(history, &history.functions()[function]);
+    let is_plain = |meaning: &Answers| Answers::ALL.contains(meaning);
+    let next =
+        (first..history.functions().len()).find_map(|it| Some((it, stated(it).filter(is_plain)?)));
+    if let Some((function, meaning)) = next {
+        let rest = |read: &History, _| check_from(read, model, function + 1, check);
+        return check_declared(history, model, (meaning, &|it| it == function), &rest);
+    } else if let Some(meaning) = model.answers.filter(is_plain) {
+        return check_declared(history, model, (meaning, &|it| stated(it).is_none()), check);
     }
     let report = check_guessed(history, model, check);
     let found = refusals(history, model, report.verdict);
@@ -70,6 +82,10 @@ fn refusals<'a>(history: &'a History, model: &'a Model, verdict: Verdict) -> Opt
          not, or --answers ignored if all of them did",
         describe(history, first)
     );
+    let lines = answer_lines(
+        history.row(first.invoke as usize).f,
+        [Answers::Applied, Answers::Ignored],
+    );
     let read = move || {
         if verdict == Verdict::Valid {
             return Some(booleans::with_refused(model, history, &calls));
@@ -89,7 +105,7 @@ fn refusals<'a>(history: &'a History, model: &'a Model, verdict: Verdict) -> Opt
         } else {
             Proof::Own(None)
         },
-        ..Ambiguity::new(Subject::new(reason, Vec::new()), read)
+        ..Ambiguity::new(Subject::new(reason, lines), read)
     })
 }
 
@@ -134,7 +150,7 @@ fn check_guessed(history: &History, model: &Model, check: Check) -> Report {
         ));
     }
     if let Some(meaning) = positions.filter(|_| is_always_invalid) {
-        let mut report = check_declared(history, model, meaning, check);
+        let mut report = check_declared(history, model, (meaning, &|_| true), check);
         let note = "if the answers are not positions, use --answers ignored";
         report.notes.push(note.to_owned());
         return report;
@@ -179,14 +195,21 @@ fn positions(history: &History, writes: &[Writes]) -> Option<Answers> {
     })
 }
 
-fn check_declared(history: &History, model: &Model, meaning: Answers, check: Check) -> Report {
+/// Checks a history in which the answers of some functions have a meaning.
+fn check_declared(
+    history: &History,
+    model: &Model,
+    (meaning, is_meant): (Answers, &dyn Fn(usize) -> bool),
+    check: Check,
+) -> Report {
     let mut writes = answered_writes(history, model);
+    writes.retain(|it| is_meant(it.function));
     if meaning == Answers::Ignored {
         return check(&without_answers(history, &writes), true);
     }
     // Two swaps that both return null have lost an update. If nothing else answers, that is meant.
     if writes.is_empty() {
-        writes = all_writes(history, model, &|_| true);
+        writes = all_writes(history, model, is_meant);
     }
     let has_meaning = |it: &Writes| it.operation.reading(meaning).is_some();
     writes.retain(|it| has_meaning(it) || !(it.is_constant || it.answered.is_empty()));
@@ -204,6 +227,11 @@ fn check_declared(history: &History, model: &Model, meaning: Answers, check: Che
             Report::unknown(model.name, reason)
         }
     }
+}
+
+/// True if the answer to some write says something.
+pub(super) fn are_given(history: &History, model: &Model) -> bool {
+    !answered_writes(history, model).is_empty()
 }
 
 /// The writes whose answers say something.
@@ -337,7 +365,16 @@ fn not_understood(
         Some(other) => format!("{other}; {reason}"),
         None => reason,
     };
-    let mut report = ambiguity::withdraw(report, Subject::new(reason, Vec::new()));
+    let lines = writes.iter().flat_map(|it| {
+        let fits = |meaning: &Answers| {
+            *meaning == Answers::Ignored || it.operation.reading(*meaning).is_some()
+        };
+        answer_lines(
+            &history.functions()[it.function],
+            Answers::ALL.into_iter().filter(fits),
+        )
+    });
+    let mut report = ambiguity::withdraw(report, Subject::new(reason, lines.collect()));
     for it in writes {
         let f = &history.functions()[it.function];
         if report.not_understood.iter().all(|other| other.f != *f) {

@@ -2,27 +2,30 @@
 
 use std::borrow::Cow;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::ambiguity::{self, Ambiguity, Subject};
 use crate::history::mapping::{is_one_of, truth};
 use crate::history::{Call, History, Type, ValueId, name};
 use crate::model::operation::Refusal;
-use crate::model::{Answers, Model, Operation};
+use crate::model::{Answers, Model};
 use crate::report::{Report, Verdict};
 
 /// Replaces words and numbers such as `yes` and 0 in answers, if the user has asked for that.
 pub(super) fn spell_out(model: &Model, history: &mut Cow<History>) {
-    let is_meant = match model.answers {
-        Some(Answers::Applied) => Operation::answers_a_boolean,
-        Some(Answers::Existed) => |it: &Operation| it.names.contains(&"delete"),
-        _ => return,
+    let is_meant = |f: &String| match (model.operation(f), model.answers_of(history, f)) {
+        (Some(it), Some(Answers::Applied)) => it.answers_a_boolean(),
+        (Some(it), Some(Answers::Existed)) => it.names.contains(&"delete"),
+        _ => false,
     };
-    let operations = model.operations_of(history);
+    let is_meant: Vec<bool> = history.functions().iter().map(is_meant).collect();
+    if !is_meant.contains(&true) {
+        return;
+    }
     for row in 0..history.len() {
         let op = history.row(row);
         if op.type_ == Type::Ok
-            && operations[history.function_of(row)].is_some_and(is_meant)
+            && is_meant[history.function_of(row)]
             && let Some(truth) = truth(&name(history.values().value(op.value)))
         {
             let answer = history.to_mut().values_mut().intern(&truth.into());
@@ -82,29 +85,53 @@ pub(super) fn fail_refused(model: &Model, history: &mut Cow<History>) {
     *history = Cow::Owned(failed);
 }
 
-/// Checks a history with the answers to its deletes. If all are `true`, they may be mere
-/// acknowledgements, so the verdict must hold either way.
+/// For each meaning, the line of a mapping that gives it to the answers of an operation.
+pub(super) fn answer_lines(f: &str, meanings: impl IntoIterator<Item = Answers>) -> Vec<Value> {
+    meanings
+        .into_iter()
+        .map(|it| json!({"answers": {f: it}}))
+        .collect()
+}
+
+/// Checks a history with the answers to its deletes. The verdict must also hold without them if all are `true`, which may be a
+/// mere acknowledgement, and with them if answers are ignored for the sake of other writes.
 pub(super) fn check_deletes(
     history: &History,
     model: &Model,
+    others_answer: &dyn Fn() -> bool,
     check: &dyn Fn(&History) -> Report,
 ) -> Report {
-    if !model.knows_answers(Answers::Existed) || model.answers == Some(Answers::Existed) {
+    let meaning = model.answers_of(history, "delete");
+    if !model.knows_answers(Answers::Existed) || meaning == Some(Answers::Existed) {
         return check(history);
     }
     let [yes, no] = [true, false].map(|it| history.rows_answering("delete", it));
-    let is_ignored = model.answers == Some(Answers::Ignored);
-    if !is_ignored && (yes.is_empty() || !no.is_empty()) {
-        return check(history);
-    }
+    let reason = match (meaning, no.is_empty()) {
+        (Some(Answers::Ignored), false)
+            if model.stated_answers(history, "delete").is_none() && others_answer() =>
+        {
+            Some(
+                "the verdict depends on whether the answers to deletes are ignored too: under `answers` in a mapping, write \
+             `delete: existed` or `delete: ignored`",
+            )
+        }
+        (Some(Answers::Ignored), _) => None,
+        (_, true) if !yes.is_empty() => Some(
+            "every delete answers true, and the verdict depends on whether that means that the key existed: use --answers \
+             existed, or --answers ignored",
+        ),
+        _ => return check(history),
+    };
     let mut plain = Cow::Borrowed(history);
     for row in yes.into_iter().chain(no) {
         plain.to_mut().set_value(row, ValueId::NULL);
     }
     let report = check(&plain);
-    let reason = "every delete answers true, and the verdict depends on whether that means that the key \
-                  existed: use --answers existed, or --answers ignored";
-    let found = (!is_ignored && report.verdict == Verdict::Valid)
-        .then(|| Ambiguity::new(Subject::new(reason, Vec::new()), || Some(history.clone())));
+    let found = reason
+        .filter(|_| report.verdict == Verdict::Valid)
+        .map(|reason| {
+            let lines = answer_lines("delete", [Answers::Existed, Answers::Ignored]);
+            Ambiguity::new(Subject::new(reason, lines), || Some(history.clone()))
+        });
     ambiguity::settle(report, found, &|other, _| check(other))
 }

@@ -18,7 +18,7 @@ const VARIANTS: [&str; 5] = [
     "watch-latest",
 ];
 
-/// The only model that understands a history.
+/// The model that the mapping of a history names, or else the only one that understands it.
 ///
 /// # Errors
 /// Names the candidates, if there are several or none.
@@ -27,6 +27,15 @@ pub(crate) fn choose(
     needs_levels: bool,
     level: Option<NamedLevel>,
 ) -> Result<Model, String> {
+    if let Some(name) = &history.origin().stated.model {
+        let model: Model = name
+            .parse()
+            .map_err(|why| format!("the mapping's model: {why}"))?;
+        return match level.filter(|it| !model.takes_level(*it)) {
+            Some(level) => Err(format!("the mapping's model {model} has no level {level}")),
+            None => Ok(model),
+        };
+    }
     let spellings = history.functions();
     let history = &*spelling::for_any_model(history);
     if needs_levels {
@@ -99,9 +108,9 @@ pub(crate) fn choose(
     }
 }
 
-/// Adds a note on the choice, unless the model is the usual one.
-pub(crate) fn noted(mut report: Report) -> Report {
-    if report.model != register::MODEL.name {
+/// Adds a note on the choice, unless the model is the usual one or a mapping has named it.
+pub(crate) fn noted(mut report: Report, is_stated: bool) -> Report {
+    if report.model != register::MODEL.name && !is_stated {
         let name = &report.model;
         let why = if report.not_understood.is_empty() {
             "the only one that understands the history"

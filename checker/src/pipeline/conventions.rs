@@ -28,6 +28,9 @@ pub(super) fn apply<'a>(model: &Model, history: &'a History) -> (Cow<'a, History
             history.to_mut().rename_function(f, "txn");
         }
     }
+    if history.origin().stated.has_numbers_as_text {
+        history = Cow::Owned(with_numbers(&history));
+    }
     super::booleans::spell_out(model, &mut history);
     super::booleans::fail_refused(model, &mut history);
     let operations = model.operations_of(&history);
@@ -66,6 +69,29 @@ pub(super) fn apply<'a>(model: &Model, history: &'a History) -> (Cow<'a, History
     // A row may take its value from the answer, and then has none after a timeout.
     let may_be_unrecorded = has_late_arguments || (history.origin().is_free_form && !writes_null);
     (history, unknown_argument.filter(|_| may_be_unrecorded))
+}
+
+/// The history with an integer for each text that spells one, also within a list.
+pub(super) fn with_numbers(history: &History) -> History {
+    fn convert(value: Value) -> Value {
+        match value {
+            Value::Array(items) => items.into_iter().map(convert).collect(),
+            Value::String(text) => match text.parse::<i64>() {
+                Ok(number) if number.to_string() == text => number.into(),
+                _ => text.into(),
+            },
+            other => other,
+        }
+    }
+    let mut converted = history.clone();
+    converted.origin_mut().stated.has_numbers_as_text = true;
+    for (row, &value) in history.value_column().iter().enumerate() {
+        let value = converted
+            .values_mut()
+            .intern(&convert(history.values().value(value)));
+        converted.set_value(row, value);
+    }
+    converted
 }
 
 /// True if a row has a `cas` of unknown outcome without a new value.

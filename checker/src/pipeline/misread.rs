@@ -3,8 +3,9 @@
 //! A client may have recorded its values in an unknown field, or written numbers and read them back
 //! as strings. Neither says anything about the system, so there is no verdict.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use super::ambiguity::Subject;
 use crate::history::{Call, History, NODE_FIELDS, Outcome, Process, Type, ValueId};
 use crate::model::confirmation::{changes, kind};
 use crate::model::{Model, Operation};
@@ -25,7 +26,7 @@ pub(crate) fn has_key_and_answer(model: &Model, history: &History) -> bool {
 }
 
 /// The reason for an unknown verdict if no write has a value.
-pub(super) fn nothing_written(model: &Model, history: &History) -> Option<String> {
+pub(super) fn nothing_written(model: &Model, history: &History) -> Option<Subject> {
     let writes = of_functions(model, history, |it| it.argument.has_data());
     if !writes.contains(&true) {
         return None;
@@ -41,11 +42,12 @@ pub(super) fn nothing_written(model: &Model, history: &History) -> Option<String
         count += usize::from(history.row(row).type_ == Type::Invoke);
     }
     let ignored = ignored_fields(history);
-    (count > 0).then(|| format!("none of the {count} operations that write has a value{ignored}"))
+    let reason = format!("none of the {count} operations that write has a value{ignored}");
+    (count > 0).then(|| Subject::new(reason, Vec::new()))
 }
 
 /// The reason why a violation may be a mistake of the recording.
-pub(super) fn false_alarm(model: &Model, history: &History, initial: &Value) -> Option<String> {
+pub(super) fn false_alarm(model: &Model, history: &History, initial: &Value) -> Option<Subject> {
     let is_ok = |call: &&Call| call.outcome(history) == Outcome::Ok;
     let calls = history.calls().unwrap_or_default();
     let operations = model.operations_of(history);
@@ -57,6 +59,7 @@ pub(super) fn false_alarm(model: &Model, history: &History, initial: &Value) -> 
     };
     find(changed_argument)
         .or_else(|| find(read_with_argument))
+        .map(|reason| Subject::new(reason, Vec::new()))
         .or_else(|| type_mismatch(model, history, initial))
 }
 
@@ -100,7 +103,7 @@ format!(
 }
 
 /// Detects reads and writes that have no JSON type in common.
-fn type_mismatch(model: &Model, history: &History, initial: &Value) -> Option<String> {
+fn type_mismatch(model: &Model, history: &History, initial: &Value) -> Option<Subject> {
     let operations = model.operations_of(history);
     let mut written: Vec<(&str, Value)> = Vec::new();
     let mut read: Vec<(&str, Value)> = Vec::new();
@@ -146,12 +149,30 @@ fn type_mismatch(model: &Model, history: &History, initial: &Value) -> Option<St
         let is_suspicious = !written.is_empty()
             && !history.origin().is_free_form
             && client_rows(history).any(may_answer_elsewhere);
-        return is_suspicious.then(|| format!("no operation has read a value{ignored}"));
+        return is_suspicious.then(|| {
+            Subject::new(
+                format!("no operation has read a value{ignored}"),
+                Vec::new(),
+            )
+        });
     };
-    Some(format!(
-        "clients wrote {wrote}, such as {example}, and read only {answered}, such as {other}: record \
-         what is read in the form in which it was written"
-    ))
+    let reason = format!(
+        "clients wrote {wrote}, such as {example}, and read only {answered}, such as {other}: record what is read in the form \
+         in which it was written"
+    );
+    Some(if example.is_i64() && other.is_string() {
+        Subject::new(
+            format!("{reason}, or write `numbers: text` in a mapping"),
+            vec![numbers_as_text()],
+        )
+    } else {
+        Subject::new(reason, Vec::new())
+    })
+}
+
+/// The line of a mapping for numbers that come back as text.
+pub(super) fn numbers_as_text() -> Value {
+    json!({"numbers": "text"})
 }
 
 fn ignored_fields(history: &History) -> String {

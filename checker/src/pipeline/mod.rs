@@ -46,7 +46,7 @@ use crate::model::link::Custom;
 use crate::model::options::Options;
 use crate::model::survey::{self, Survey};
 use crate::report::{Report, Verdict};
-use ambiguity::{Detector, Subject, withdraw};
+use ambiguity::{Detector, MAPPING_LINES, Subject, withdraw};
 use evidence::Evidence;
 
 /// The readings of each are checked with all before it.
@@ -129,6 +129,18 @@ fn check_built_in(history: &History, options: &Options) -> Report {
     if let Err(reason) = model.accepts_initial(&options.initial) {
         return Report::unknown(model.name, reason);
     }
+    if let Some(f) = history
+        .origin()
+        .stated
+        .answers
+        .keys()
+        .find(|f| model.operation(f).is_none())
+    {
+        let reason = format!(
+            "the mapping has `answers` for {f:?}, which is no operation of the model {model}: use the model's name for it"
+        );
+        return Report::unknown(model.name, reason);
+    }
     let started = Instant::now();
     let check_paired = |history: &History| {
         let (history, unknown_argument) = conventions::apply(&model, history);
@@ -141,7 +153,10 @@ fn check_built_in(history: &History, options: &Options) -> Report {
             };
             check_completed(history, unknown_argument, &options)
         };
-        booleans::check_deletes(&history, &model, &|it| answers::check(it, &model, &check))
+        let others_answer = || answers::are_given(&history, &model);
+        booleans::check_deletes(&history, &model, &others_answer, &|it| {
+            answers::check(it, &model, &check)
+        })
     };
     let report = check_paired(history);
     // A history whose ops cannot be paired has no verdict, and no count of operations.
@@ -184,6 +199,22 @@ fn check_completed(history: &History, unknown_argument: Option<u32>, options: &O
     let (model, started) = (options.model, Instant::now());
     let options = || options.remaining_since(started);
     let mut report = check_strictly(history, &options());
+    if report.details[MAPPING_LINES][0] == misread::numbers_as_text()
+        && !history.origin().stated.has_numbers_as_text
+    {
+        // Such a history is invalid as it is, so a violation with numbers is one in both readings.
+        let mut other = check_completed(
+            &conventions::with_numbers(history),
+            unknown_argument,
+            &options(),
+        );
+        if other.verdict == Verdict::Invalid {
+            other
+                .notes
+                .push("the proof takes a text that spells a number as that number".into());
+            return other;
+        }
+    }
     if report.not_understood.is_empty() {
         culprit::find(history, &options(), &mut report);
     } else {
@@ -242,7 +273,7 @@ fn check_strictly(history: &History, options: &Options) -> Report {
         is_invalid.then(|| misread::false_alarm(&model, history, &options.initial))?
     });
     match misread {
-        Some(reason) => withdraw(report, Subject::new(reason, Vec::new())),
+        Some(subject) => withdraw(report, subject),
         None => report,
     }
 }

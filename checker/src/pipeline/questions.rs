@@ -190,7 +190,7 @@ fn most_lenient<'a>(
             && (options.initial.is_null() || !deleted.contains(&history.key_column()[row]))
     };
     odd.retain(|(row, _)| match model.operation(history.row(*row).f) {
-        Some(it) if it.is_acknowledged => model.answers.is_none(),
+        Some(it) if it.is_acknowledged => model.answers_of(history, it.names[0]).is_none(),
         Some(it) => it.answer.accepts_all() && !it.may_write() && !is_explained(*row),
         None => false,
     });

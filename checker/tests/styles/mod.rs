@@ -5,6 +5,7 @@
 mod conditions;
 mod drafts;
 mod keys;
+mod settings;
 mod statements;
 mod store;
 mod style;

@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::History;
-use super::origin::{FreeForm, Stated};
+use super::origin::FreeForm;
+use crate::history::stated::Stated;
 use crate::history::{Op, Process, Subject, Type, name};
 
 /// The function of a mark.
@@ -129,7 +130,7 @@ impl History {
         match (Subject::deserialize(value), Mark::deserialize(value)) {
             (Ok(subject), _) => self.leave_open(subject),
             (_, Ok(Mark::FreeForm(kept))) => self.restore_free_form(kept),
-            (_, Ok(Mark::Stated(stated))) => self.origin_mut().stated = stated,
+            (_, Ok(Mark::Stated(stated))) => self.origin_mut().stated.overrule(&stated),
             (_, Ok(Mark::Failures)) => self.restore_failures(),
             (_, Ok(Mark::Ignored(fields))) => {
                 self.origin_mut().is_mapped = true;

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::{History, Sparse};
 use crate::history::ambiguity::{Outcomes, Question};
+use crate::history::stated::Stated;
 use crate::history::{Subject, Type, ValueId};
 
 /// What a history shares with all histories that are derived from it.
@@ -30,13 +31,6 @@ pub(crate) struct Origin {
     /// True if the unknown fields stay unknown whatever their names, because a mapping has passed over them.
     pub(crate) is_mapped: bool,
     pub(crate) stated: Stated,
-}
-
-/// What a file or its mapping says about the check. The options of a check come first.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct Stated {
-    pub(crate) initial: Value,
 }
 
 /// What a copy keeps of a free-form recording, so that it is checked in the same way although it has Jepsen's `type`.
@@ -78,7 +72,7 @@ impl History {
         &self.origin
     }
 
-    pub(in crate::history) fn origin_mut(&mut self) -> &mut Origin {
+    pub(crate) fn origin_mut(&mut self) -> &mut Origin {
         Arc::make_mut(&mut self.origin)
     }
 

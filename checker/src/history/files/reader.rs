@@ -177,6 +177,7 @@ impl Mapping {
     ) -> Result<Option<History>, ReadError> {
         let renamed = |mut history: History| {
             history.rename_functions(&self.renames);
+            history.origin_mut().stated.overrule(&self.stated);
             history
         };
         let whole = unpack_and_parse(input, options, self, bytes_max, &mut |part| {

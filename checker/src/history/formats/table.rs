@@ -296,9 +296,11 @@ impl Table {
             if let Some((_, cell)) = cells.get_mut(count) {
                 parse_into(cell, text, self.delimiter);
             }
-            (count, is_empty) = (count + 1, is_empty && text.is_empty());
+            (count, is_empty) = (count + 1, is_empty && text.trim_ascii().is_empty());
         }
-        if count != columns {
+        if is_empty {
+            return Ok(());
+        } else if count != columns {
             if matches!(cells[0].1, Cell::Text(it) if it.starts_with("# ") || (count == 1 && it.starts_with('#')))
             {
                 return Ok(());
@@ -308,7 +310,7 @@ impl Table {
                 count,
             ));
         }
-        if is_empty || self.mapper.skips_header(cells) {
+        if self.mapper.skips_header(cells) {
             return Ok(());
         }
         self.mapper.push(&mut self.history, cells, Some(line))

@@ -126,6 +126,8 @@ pub(super) struct Layout {
     unbound: Vec<usize>,
     /// The fields that have another meaning in one operation, each with that operation.
     pub(super) scopes: Vec<(String, String)>,
+    /// The field for `f`, if it is also that for `type`.
+    pub(super) phases: Option<usize>,
     /// True if some field has no role.
     pub(super) has_unknown: bool,
     /// True if a record is a whole operation, and false if it is an invocation or a completion.
@@ -176,6 +178,9 @@ impl Layout {
         if self.mapping.has_part_of(name) {
             self.outer.push(self.names.len());
         }
+        if self.mapping.has_phases(name) {
+            self.phases = Some(self.names.len());
+        }
         self.names.push(name.to_owned());
         Ok(self.names.len() - 1)
     }
@@ -183,6 +188,16 @@ impl Layout {
     #[inline]
     pub(super) fn has(&self, role: Role) -> bool {
         self.firsts[role as usize].is_some()
+    }
+
+    /// The role of a field in telling an outcome.
+    #[inline]
+    pub(super) fn signal_role(&self, field: usize) -> Option<Role> {
+        if self.phases == Some(field) {
+            Some(Role::Type)
+        } else {
+            self.roles[field]
+        }
     }
 
     /// What the mapping says about a value of a field.
@@ -331,6 +346,12 @@ impl Layout {
             {
                 Some(Role::F)
             }
+            // As in `"phase": "warmup"`.
+            (Some(Role::Type), Cell::Text(word))
+                if Word::parse(word).is_none() && is_one_of(name, "phase") && !has_outcomes =>
+            {
+                None
+            }
             // As in `"timeout": 30`.
             (Some(Role::Unknown), _) if !first.is_null() && first.boolean().is_none() => None,
             (role, _) => role,
@@ -359,12 +380,25 @@ impl Layout {
                 self.roles[*field] = self.role_of(&self.names[*field], cell);
             }
         }
+        let lacks_end = ![Role::End, Role::Duration, Role::Type]
+            .iter()
+            .any(|it| self.roles.contains(&Some(*it)) || self.mapping.has(*it));
+        let unstated = |name: &str| {
+            self.names
+                .iter()
+                .position(|it| is_one_of(it, name) && self.mapping.role(it).is_none())
+        };
+        // `ret` is short for the value that was returned, or beside `call` for the time of that.
+        if let (0, true, Some(_), Some(end)) = (known, lacks_end, unstated("call"), unstated("ret"))
+        {
+            self.roles[end] = Some(Role::End);
+        }
         let [has_start, has_end, has_duration, has_type] =
             [Role::Start, Role::End, Role::Duration, Role::Type]
-                .map(|it| self.roles.contains(&Some(it)));
+                .map(|role| (0..self.roles.len()).any(|it| self.signal_role(it) == Some(role)));
         if known == 0 {
             let is_invocation = |it: &(usize, Cell)| {
-                self.roles[it.0] == Some(Role::Type) && self.is_invocation(it) == Some(true)
+                self.signal_role(it.0) == Some(Role::Type) && self.is_invocation(it) == Some(true)
             };
             let is_survey = self.mapping.mode == Mode::Survey;
             let has_times = has_start || (has_end && has_duration) || (is_survey && !has_type);
@@ -412,6 +446,8 @@ impl Layout {
             if role.tells_outcome() {
                 record.signals.push(entry);
                 continue;
+            } else if self.phases == Some(*field) {
+                record.signals.push(entry);
             }
             let earlier = std::mem::replace(&mut record.cells[role as usize], cell);
             if !earlier.is_null() && earlier != cell && role != Role::Ignore {

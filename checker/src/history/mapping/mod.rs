@@ -211,7 +211,7 @@ impl Mapper {
         let type_ = record
             .signals
             .iter()
-            .find(|it| self.layout.roles[it.0] == Some(Role::Type));
+            .find(|it| self.layout.signal_role(it.0) == Some(Role::Type));
         let type_ = type_.ok_or_else(|| self.layout.lacks("the type of the event", "type=NAME"))?;
         let is_invocation = self.layout.is_invocation(type_).ok_or_else(|| {
             Unexpected::new(
@@ -264,12 +264,13 @@ impl Mapper {
         invocation: Option<usize>,
     ) -> Result<Head, Unexpected> {
         let (name, key) = (&record[Role::F], &record[Role::Key]);
+        let (mapping, has_phases) = (&self.layout.mapping, self.layout.phases.is_some());
+        let is_same = |f: &str| {
+            (self.layout.variants > 0 && statements::base_name(f) == name.name())
+                || (has_phases && mapping.renamed(f) == mapping.renamed(&name.name()))
+        };
         let f = match invocation {
-            Some(row) if name.is_zero() => history.function_of(row) as u16,
-            Some(row)
-                if self.layout.variants > 0
-                    && statements::base_name(history.row(row).f) == name.name() =>
-            {
+            Some(row) if name.is_zero() || is_same(history.row(row).f) => {
                 history.function_of(row) as u16
             }
             _ if !name.is_null() => {

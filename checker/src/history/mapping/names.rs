@@ -58,8 +58,8 @@ pub(super) const ROLES: [(Role, &str, &str); 26] = [
     (Role::F, "f", "op operation optype opname method function func fn action command cmd"),
     (Role::Key, "key", "k"),
     (Role::Value, "value", "val v ops txn"),
-    (Role::Input, "input", "in arg args argument arg1"),
-    (Role::Output, "output", "out result res response reply answer ret retval returnvalue"),
+    (Role::Input, "input", "in inputvalue arg args argument arg1"),
+    (Role::Output, "output", "out outputvalue result res response reply answer ret retval returnvalue"),
     (Role::Old, "old", "oldvalue expected expectedvalue expect from"),
     (Role::New, "new", "newvalue to arg2"),
     (Role::Start, "start", "started begin began call called invoke invoked invocation t0"),
@@ -262,6 +262,16 @@ fn is_interrupted(message: &str) -> bool {
         .iter()
         .any(has)
         && !clock::has_word(message, "no not")
+}
+
+/// True for a usual error of a transport or of a consensus library, after which a request may still take effect. What wraps it
+/// ends with `:` or `=`, as in `read tcp 10.0.0.1:80: i/o timeout`.
+pub(super) fn is_usual_error(message: &str) -> bool {
+    let cause = message.rsplit([':', '=']).next().unwrap_or(message);
+    let mut errors = include_str!("errors.txt")
+        .lines()
+        .filter(|it| !it.starts_with('#'));
+    errors.any(|it| letters(cause).eq(letters(it)))
 }
 
 /// True if the first completion in a text has a type such as `return`, which Jepsen does not know.

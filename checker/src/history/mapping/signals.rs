@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::cell::Cell;
 use super::layout::Layout;
-use super::names::{Role, Word};
+use super::names::{Kind, Role, Word, is_one_of};
 use super::statements::Meaning;
 use crate::history::Type;
 use crate::history::ambiguity::Outcomes;
@@ -39,11 +39,18 @@ impl<'a> Signal<'a> {
         field: usize,
         value: &'a Value,
     ) -> Option<Self> {
-        let role = layout.roles[field]?;
+        let role = layout.signal_role(field)?;
         let cell = Cell::of(value);
         let mut usual = usual(role, &cell);
         if role == Role::Status && *value == false && layout.mapping.has_by_flag(role) {
             usual = Some((Outcomes::FAIL, Source::Usual));
+        }
+        // For a write, `found` may be the reason for a refusal.
+        if role == Role::Status
+            && value.as_str().is_some_and(|it| is_one_of(it, "found"))
+            && Kind::of(layout.mapping.renamed(operation)) == Kind::Read
+        {
+            usual = Some((Outcomes::OK, Source::Usual));
         }
         let stated = layout.entry_in(operation, field, &cell);
         let (outcomes, source) = match (stated, usual) {

@@ -2,13 +2,16 @@
 
 use std::fmt;
 use std::marker::PhantomData;
+use std::str::FromStr;
 
 use serde::de::{self, Deserialize, Deserializer, MapAccess, Visitor};
+use serde_json::Value;
 
 use super::cell::{Cell, last_match};
 use super::names::{ROLES, Role};
 use crate::history::ambiguity::Outcomes;
 use crate::history::clock;
+use crate::history::stated::{Answers, Stated};
 
 /// Marks an open question in a mapping file. Such an entry says nothing.
 pub(super) const OPEN: &str = "OPEN";
@@ -22,8 +25,8 @@ pub(super) const WITH: &str = " with ";
 /// The most entries in one section of a mapping file, which are searched linearly.
 const ENTRIES_MAX: usize = 1 << 10;
 
-/// The meanings of fields, of their values, and of the names of operations. Whatever it leaves out has its
-/// usual meaning, or is an open question.
+/// The meanings of fields, of their values, and of the names of operations; also the model, the initial value and the
+/// meanings of answers. Whatever it leaves out has its usual meaning, or is an open question.
 ///
 /// It can be deserialized from a mapping file, which [`draft_mapping`](crate::draft_mapping) drafts.
 ///
@@ -51,6 +54,7 @@ pub struct Mapping {
     /// If the input joins several files: the name of each, and the number of lines before it.
     pub(in crate::history) files: Vec<(String, u64)>,
     pub(in crate::history) mode: Mode,
+    pub(in crate::history) stated: Stated,
 }
 
 /// How the records of a file are read.
@@ -155,6 +159,15 @@ impl Mapping {
 
     pub(super) fn has(&self, role: Role) -> bool {
         self.fields.iter().any(|it| it.role == role)
+    }
+
+    /// True if the field with the operation also tells invocations from completions, as in `read_start`.
+    pub(super) fn has_phases(&self, field: &str) -> bool {
+        self.role(field) == Some(Role::F)
+            && self
+                .outcomes_of(field)
+                .iter()
+                .any(|it| it.1 == Meaning::Invoke)
     }
 
     pub(super) fn has_by_flag(&self, role: Role) -> bool {
@@ -278,59 +291,76 @@ fn parse_role(meaning: &str) -> Result<Role, String> {
     expecting = "a map with fields, operations and outcomes"
 )]
 struct File {
-    fields: Option<Entries<RoleEntry>>,
-    operations: Option<Entries<NameEntry>>,
-    outcomes: Option<Entries<Entries<MeaningEntry>>>,
+    model: Option<Entry<Name>>,
+    initial: Option<Value>,
+    numbers: Option<Entry<Numbers>>,
+    fields: Option<Entries<Entry<Field>>>,
+    operations: Option<Entries<Entry<Name>>>,
+    answers: Option<Entries<Entry<Answers>>>,
+    outcomes: Option<Entries<Entries<Entry<Meaning>>>>,
 }
 
+/// None for [`OPEN`].
 #[derive(serde::Deserialize)]
-#[serde(try_from = "String")]
-struct RoleEntry(Option<(Role, String)>);
+#[serde(try_from = "String", bound = "T: FromStr<Err = String>")]
+struct Entry<T>(Option<T>);
 
-impl TryFrom<String> for RoleEntry {
+impl<T: FromStr<Err = String>> TryFrom<String> for Entry<T> {
     type Error = String;
 
     fn try_from(word: String) -> Result<Self, String> {
-        let role = (word != OPEN).then(|| parse_role(&word)).transpose()?;
-        Ok(RoleEntry(role.map(|role| (role, word))))
+        (word != OPEN).then(|| word.parse()).transpose().map(Entry)
     }
 }
 
-#[derive(serde::Deserialize)]
-#[serde(try_from = "String")]
-struct NameEntry(Option<String>);
+/// A field of a mapping file, still without its name.
+impl FromStr for Field {
+    type Err = String;
 
-impl TryFrom<String> for NameEntry {
-    type Error = &'static str;
-
-    fn try_from(name: String) -> Result<Self, Self::Error> {
-        match &*name {
-            "" => Err("expected the name of an operation, such as read"),
-            OPEN => Ok(NameEntry(None)),
-            _ => Ok(NameEntry(Some(name))),
-        }
+    fn from_str(meaning: &str) -> Result<Self, String> {
+        Ok(Field {
+            name: String::new(),
+            role: parse_role(meaning)?,
+            meaning: meaning.to_owned(),
+            is_from_file: true,
+        })
     }
 }
 
-#[derive(serde::Deserialize)]
-#[serde(try_from = "String")]
-struct MeaningEntry(Option<Meaning>);
+struct Name(String);
 
-impl TryFrom<String> for MeaningEntry {
-    type Error = String;
+impl FromStr for Name {
+    type Err = String;
 
-    fn try_from(word: String) -> Result<Self, String> {
+    fn from_str(name: &str) -> Result<Self, String> {
+        let name = (!name.is_empty()).then(|| Name(name.to_owned()));
+        name.ok_or_else(|| "expected the name of an operation, such as read, or of a model".into())
+    }
+}
+
+/// Says that numbers come back as text.
+struct Numbers;
+
+impl FromStr for Numbers {
+    type Err = String;
+
+    fn from_str(word: &str) -> Result<Self, String> {
+        (word == "text")
+            .then_some(Numbers)
+            .ok_or_else(|| format!("expected text, found {word:?}"))
+    }
+}
+
+impl FromStr for Meaning {
+    type Err = String;
+
+    fn from_str(word: &str) -> Result<Self, String> {
         let outcomes = Outcomes::NAMES.iter().map(|it| Meaning::Outcome(it.0));
-        match outcomes
-            .chain([Meaning::Invoke, Meaning::Empty, Meaning::Wrapper])
-            .find(|it| it.name() == word)
-        {
-            None if word != OPEN => Err(format!(
-                "unknown outcome {word:?}: must be one of {}, invoke, empty, value",
-                Outcomes::ANY.names().join(", ")
-            )),
-            meaning => Ok(MeaningEntry(meaning)),
-        }
+        let mut all = outcomes.chain([Meaning::Invoke, Meaning::Empty, Meaning::Wrapper]);
+        all.find(|it| it.name() == word).ok_or_else(|| {
+            let outcomes = Outcomes::ANY.names().join(", ");
+            format!("unknown outcome {word:?}: must be one of {outcomes}, invoke, empty, value")
+        })
     }
 }
 
@@ -373,30 +403,25 @@ impl<'de, T: Deserialize<'de>> Visitor<'de> for EntriesVisitor<T> {
 
 impl<'de> Deserialize<'de> for Mapping {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        fn entries<T>(section: Option<Entries<T>>) -> impl Iterator<Item = (String, T)> {
-            section.into_iter().flat_map(|it| it.0)
+        fn answered<T>(section: Option<Entries<Entry<T>>>) -> impl Iterator<Item = (String, T)> {
+            let entries = section.into_iter().flat_map(|it| it.0);
+            entries.filter_map(|(name, entry)| Some((name, entry.0?)))
         }
         let file = File::deserialize(deserializer)?;
-        let fields = entries(file.fields).filter_map(|(name, entry)| {
-            let (role, meaning) = entry.0?;
-            Some(Field {
-                name,
-                role,
-                meaning,
-                is_from_file: true,
-            })
-        });
-        let outcomes = entries(file.outcomes).map(|(field, values)| {
-            let answered = values
-                .0
-                .into_iter()
-                .filter_map(|(value, entry)| Some((value, entry.0?)));
-            (field, answered.collect::<Vec<_>>())
-        });
-        let renames = entries(file.operations).filter_map(|(old, new)| Some((old, new.0?)));
+        let fields = answered(file.fields).map(|(name, field)| Field { name, ..field });
+        let outcomes = file.outcomes.into_iter().flat_map(|it| it.0);
+        let outcomes =
+            outcomes.map(|(field, values)| (field, Vec::from_iter(answered(Some(values)))));
+        let renames = answered(file.operations).map(|(old, new)| (old, new.0));
         let mut mapping = Mapping {
             fields: fields.collect(),
             outcomes: outcomes.filter(|it| !it.1.is_empty()).collect(),
+            stated: Stated {
+                model: file.model.and_then(|it| Some(it.0?.0)),
+                initial: file.initial.filter(|it| it != OPEN).unwrap_or_default(),
+                answers: answered(file.answers).collect(),
+                has_numbers_as_text: file.numbers.is_some_and(|it| it.0.is_some()),
+            },
             ..Mapping::default()
         };
         let mut entries = mapping

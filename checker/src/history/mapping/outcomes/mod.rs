@@ -9,7 +9,7 @@ use smallvec::SmallVec;
 use super::cell::Cell;
 use super::endings::{Answer, Ending, Endings, Shape};
 use super::layout::Layout;
-use super::names::{Kind, Role, is_one_of};
+use super::names::{Kind, Role, is_one_of, is_usual_error};
 use super::signals::{Signal, Source};
 use super::statements::scoped;
 use crate::history::ambiguity::{Outcomes, Question};
@@ -240,7 +240,7 @@ impl<'a> Usage<'a> {
 
     /// The sign of trouble that decides the outcome, with all outcomes that the record allows.
     fn trouble<'v>(&self, shape: Shape, signals: &[Signal<'v>]) -> Option<Signal<'v>> {
-        let troubles = signals
+        let mut troubles = signals
             .iter()
             .filter(|it| !it.is_ok() && !self.is_condition(it));
         // Such an answer does not explain the trouble that another field reports.
@@ -262,10 +262,15 @@ impl<'a> Usage<'a> {
             && is_one_of(&self.layout.names[trouble.field], "timeout")
             && !self.layout.mapping.has_by_flag(Role::Unknown)
             && self.affirmed.iter().all(|it| it.1 != trouble.field);
-        if (may_be_limit && troubles.count() == 1)
+        if (may_be_limit && troubles.clone().count() == 1)
             || (!is_answer && signals.iter().any(Signal::affirms))
         {
             trouble.outcomes = trouble.outcomes | Outcomes::OK;
+        } else if troubles.all(|it| it.field == trouble.field || it.source == Source::Generic)
+            && matches!(trouble.role, Role::Status | Role::Error)
+            && trouble.value.as_str().is_some_and(is_usual_error)
+        {
+            trouble.outcomes = Outcomes::UNKNOWN;
         }
         if trouble.outcomes == Outcomes::ABSENT && self.kind(shape) == Kind::Cas {
             trouble.outcomes = Outcomes::FAIL | Outcomes::MISMATCH;
