@@ -376,3 +376,19 @@ fn the_order_of_the_lines_does_not_decide_which_read_was_the_last() {
         }
     }
 }
+
+#[test]
+fn tied_last_reads_prove_a_loss_if_each_lacks_an_element() {
+    for (second, expected) in [("1,2", Verdict::Invalid), ("1,2,3", Verdict::Unknown)] {
+        let log = format!(
+            "client,op,value,start_ms,end_ms\n1,add,1,1,2\n1,add,2,3,4\n1,add,3,5,6\n2,read,\"[1,3]\",9,10\n3,read,\"[{second}]\",9,10\n"
+        );
+        let report = check(&crate::read_text(&log), &Options::new(set_full::MODEL));
+        assert_eq!(report.verdict, expected);
+        assert!(
+            report.anomalies.iter().all(|it| it.name == "lost"),
+            "{:?}",
+            report.anomalies
+        );
+    }
+}

@@ -283,8 +283,24 @@ fn check_elements(tally: &mut Tally, entries: &[Entry]) {
     let last_read = all.last().map(|read| read.invoked);
     let finals: Vec<usize> = replicas.iter().filter_map(|it| it.final_read).collect();
     let rivals = (finals.iter().copied().chain(all.len().checked_sub(1)))
-        .map(|read| (read, rivals(tally, &all, read, finals.contains(&read))))
-        .collect();
+        .map(|read| (read, rivals(tally, &all, read, finals.contains(&read))));
+    let mut rivals: Vec<(usize, Vec<usize>)> = rivals.collect();
+    let lacks_element = |&read: &usize| {
+        let is_due = |it: &Period| it.write.is_ok() && it.covers(&all[read]);
+        elements
+            .iter()
+            .any(|it| !it.is_in(read) && it.periods("add").iter().any(is_due))
+    };
+    let is_lost_anyway = |(read, others): &(usize, Vec<usize>)| {
+        !others.is_empty()
+            && replicas.iter().all(|it| !it.is_in_doubt)
+            && others.iter().chain([read]).all(lacks_element)
+    };
+    if rivals.extract_if(.., |it| is_lost_anyway(it)).count() > 0 {
+        let note = "the last reads began at the same time; each lacks an acknowledged element, and the proof takes one as the last";
+        tally.report.notes.push(note.to_owned());
+        tally.report.notes.dedup();
+    }
     let reads = Reads {
         all,
         replicas,
@@ -338,6 +354,13 @@ fn check_present(tally: &mut Tally, element: &Element, reads: &Reads) {
                 "the last read of {replica} lacks elements, and its later reads failed"
             ));
             ("stale", miss)
+        }
+        // No later read shows that the element has appeared.
+        (_, None)
+            if first_miss.1 == last
+                || tally.began_together(&reads.all[first_miss.1], &reads.all[last]) =>
+        {
+            return;
         }
         (_, None) => ("stale", first_miss),
         (_, Some(miss)) => ("lost", miss),
