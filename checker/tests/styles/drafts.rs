@@ -1,13 +1,32 @@
-//! One edit of a draft leads to the verdict: its open questions are answered, and no line is added.
+//! A few drafts lead to the verdict: their open questions are answered, and no line is added.
 
-use ordeal_checker::Verdict::{Invalid, Valid};
+use ordeal_checker::Verdict::{self, Invalid, Unknown, Valid};
 use ordeal_checker::history::{Mapping, ReadOptions};
 use serde_json::{Value, json};
 
 use super::{Files, Style, for_all, report, require, rounds};
 
-fn draft(files: &Files) -> String {
-    ordeal_checker::draft_mapping(files, &Mapping::default(), ReadOptions::default()).unwrap()
+const DRAFTS_MAX: usize = 4;
+
+fn draft(files: &Files, mapping: &Mapping) -> String {
+    ordeal_checker::draft_mapping(files, mapping, ReadOptions::default()).unwrap()
+}
+
+/// Edits drafts until there is a verdict, and returns them without their comments.
+fn drafts_until(verdict: Verdict, files: &Files, truth: &Value) -> Result<Vec<String>, String> {
+    let (mut mapping, mut drafts) = (Mapping::default(), Vec::new());
+    while drafts.len() < DRAFTS_MAX && report(files, &mapping).verdict == Unknown {
+        let draft = draft(files, &mapping);
+        mapping = edited(&draft, truth);
+        let entries = draft.lines().filter(|it| !it.trim_start().starts_with('#'));
+        drafts.push(entries.collect::<Vec<_>>().join("\n"));
+    }
+    require(
+        &report(files, &mapping),
+        &[verdict],
+        &format!("after\n{}", drafts.join("\n----\n")),
+    )?;
+    Ok(drafts)
 }
 
 /// True if a pattern with at most one `*` stands for a text.
@@ -20,6 +39,10 @@ fn fits(pattern: &str, text: &str) -> bool {
 
 /// The draft, with each `OPEN` answered that `truth` has an answer for.
 fn edited(draft: &str, truth: &Value) -> Mapping {
+    serde_json::from_value(answers(draft, truth)).unwrap()
+}
+
+fn answers(draft: &str, truth: &Value) -> Value {
     let (mut mapping, mut path) = (json!({}), Vec::<String>::new());
     for line in draft.lines() {
         let entry = line.trim_start();
@@ -47,21 +70,49 @@ fn edited(draft: &str, truth: &Value) -> Mapping {
         };
         path.iter().fold(&mut mapping, |it, name| &mut it[name])[name] = answer;
     }
-    serde_json::from_value(mapping).unwrap()
+    mapping
 }
 
 #[test]
-fn one_edit_leads_to_the_verdict_in_any_style() {
+fn drafts_lead_to_the_verdict_in_any_style() {
+    let (mut counts, mut asked, mut answered) = ([0; DRAFTS_MAX + 1], 0, 0);
     for_all(
         rounds(1000) / 10,
         Style::random,
         100..120,
         |files, truth, verdict| {
-            let draft = draft(files);
-            let how = format!("after one edit of\n{draft}");
-            require(&report(files, &edited(&draft, truth)), &[verdict], &how)
+            let drafts = drafts_until(verdict, files, truth)?;
+            counts[drafts.len()] += 1;
+            for draft in drafts {
+                let open = draft.matches(": OPEN").count();
+                asked += open;
+                answered += open
+                    - answers(&draft, truth)
+                        .to_string()
+                        .matches("\"OPEN\"")
+                        .count();
+            }
+            Ok(())
         },
     );
+    println!(
+        "files by their number of drafts: {counts:?}; {answered} of {asked} questions had an answer"
+    );
+    assert!(asked <= 2 * answered);
+}
+
+#[test]
+fn a_draft_asks_only_what_can_change_the_verdict() {
+    let log = "op,value,host,start,end,status,error\nread,,a,1,2,odd,\nwrite,1,b,3,4,ok,\nread,1,a,5,6,ok,\n";
+    for (last, expected) in [("", &[][..]), ("read,,b,7,8,,gone\n", &["gone"])] {
+        let draft = draft(
+            &[("log".into(), format!("{log}{last}").into())],
+            &Mapping::default(),
+        );
+        let entries = draft.lines().filter(|it| !it.trim_start().starts_with('#'));
+        let open = entries.filter_map(|it| Some(it.split_once(": OPEN")?.0.trim()));
+        assert_eq!(open.collect::<Vec<_>>(), expected, "{draft}");
+    }
 }
 
 /// Twenty rounds in which four clients use two keys. In a broken log, the last read is stale.
@@ -109,15 +160,13 @@ struct Step {
     time: u64,
 }
 
-/// Returns the draft for the sound log, without its explanations.
-fn one_edit(header: &str, record: fn(&str, Step) -> String, truth: &Value) -> String {
-    let draft = draft(&log(header, false, record));
-    for (is_broken, verdict) in [(false, Valid), (true, Invalid)] {
-        let report = report(&log(header, is_broken, record), &edited(&draft, truth));
-        assert_eq!(report.verdict, verdict, "{:?}\n{draft}", report.reason);
-    }
-    let entries = draft.lines().filter(|it| !it.starts_with('#'));
-    entries.collect::<Vec<_>>().join("\n")
+/// Returns all drafts for the sound log and the broken one.
+fn drafts(header: &str, record: fn(&str, Step) -> String, truth: &Value) -> String {
+    let drafts = [(false, Valid), (true, Invalid)].map(|(is_broken, verdict)| {
+        drafts_until(verdict, &log(header, is_broken, record), truth)
+            .unwrap_or_else(|why| panic!("{why}"))
+    });
+    drafts.concat().join("\n")
 }
 
 #[test]
@@ -144,7 +193,7 @@ fn a_field_that_only_some_writes_have_is_offered_as_a_condition() {
         "operations": {"GetObject": "read", "PutObject": "write", "PutObject with if_match": "cas"},
         "outcomes": {"code": {"200": "ok", "412": "mismatch"}},
     });
-    let draft = one_edit(
+    let draft = drafts(
         "who,api,object,body,if_match,code,start,end",
         record,
         &truth,
@@ -154,7 +203,6 @@ fn a_field_that_only_some_writes_have_is_offered_as_a_condition() {
         !draft.contains(" left:") && !draft.contains(" 3:"),
         "{draft}"
     );
-    assert_eq!(draft.matches(" GetObject:").count(), 1, "{draft}");
 }
 
 #[test]
@@ -175,9 +223,9 @@ fn the_codes_of_one_operation_are_offered_beside_the_answers_of_others() {
     };
     let truth = json!({
         "fields": {"sent": "start", "recv": "end"},
-        "outcomes": {"reply": {"OK": "ok"}, "reply of CAS": {"1": "ok", "0": "mismatch"}},
+        "answers": {"cas": "applied"},
     });
-    one_edit("cmd,key,arg1,arg2,reply,sent,recv", record, &truth);
+    drafts("cmd,key,arg1,arg2,reply,sent,recv", record, &truth);
 }
 
 #[test]
@@ -202,18 +250,18 @@ fn the_parts_of_objects_and_of_urls_are_offered() {
         "fields": {"url.path": "key", "url.cas": "old", "http.body.items.0": "value"},
         "operations": {"write with url.cas": "cas"},
     });
-    one_edit("", record, &truth);
+    drafts("", record, &truth);
 }
 
 #[test]
 fn a_key_in_a_message_becomes_a_pattern() {
     let log = "op,key,value,start,end,error\nwrite,/a,1,1,2,\nread,/b,,3,4,no node '/b'\n";
-    let draft = draft(&[("log".into(), log.into())]);
+    let draft = draft(&[("log".into(), log.into())], &Mapping::default());
     assert!(draft.contains("\"no node '*'\": OPEN"), "{draft}");
 }
 
 #[test]
-fn enums_and_durations_as_serde_writes_them_need_one_edit() {
+fn enums_and_durations_as_serde_writes_them_are_offered() {
     let record = |f: &str, it: Step| {
         let (request, result) = match f {
             "read" => (
@@ -245,11 +293,11 @@ fn enums_and_durations_as_serde_writes_them_need_one_edit() {
         "operations": {"Fetch": "read", "Store": "write", "Replace": "cas"},
         "outcomes": {"result.Ok": {"Written": "ok"}, "result.Err": {"Differs": "mismatch"}},
     });
-    one_edit("", record, &truth);
+    drafts("", record, &truth);
 }
 
 #[test]
-fn a_field_can_have_another_meaning_in_a_cas() {
+fn a_draft_keeps_another_meaning_of_a_field_in_a_cas() {
     let record = |f: &str, it: Step| {
         let token = match f {
             "read" => (it.value + 1000).to_string(),
@@ -265,8 +313,12 @@ fn a_field_can_have_another_meaning_in_a_cas() {
             it.time + 5
         )
     };
-    let truth = json!({"fields": {"token": "version", "token of cas": "old"}});
-    one_edit("op,key,value,token,status,start,end", record, &truth);
+    let mapping = super::parsed(&json!({"fields": {"token": "version", "token of cas": "old"}}));
+    for (is_broken, verdict) in [(false, Valid), (true, Invalid)] {
+        let files = log("op,key,value,token,status,start,end", is_broken, record);
+        let drafted = edited(&draft(&files, &mapping), &json!({}));
+        assert_eq!(report(&files, &drafted).verdict, verdict);
+    }
 }
 
 #[test]
@@ -280,7 +332,7 @@ fn an_operation_may_be_within_an_object_or_have_several_words() {
         "fields": {"cmd.verb": "f", "cmd.name": "key", "cmd.old": "old", "cmd.data": "value"},
         "operations": {"do read": "read", "do write": "write", "do cas": "cas"},
     });
-    one_edit("", record, &truth);
+    drafts("", record, &truth);
 }
 
 #[test]
@@ -296,5 +348,5 @@ fn a_field_with_two_values_may_be_the_type_of_events() {
         format!(">,{cells}\n<,{cells}")
     };
     let truth = json!({"fields": {"dir": "type"}, "outcomes": {"dir": {">": "invoke", "<": "ok"}}});
-    one_edit("dir,client,op,key,old,value,status", record, &truth);
+    drafts("dir,client,op,key,old,value,status", record, &truth);
 }
