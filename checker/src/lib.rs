@@ -56,6 +56,8 @@ pub use objects::{Effect, Observed, Specification};
 pub use report::{Anomaly, Figures, KeyReport, NotUnderstood, Report, Verdict};
 
 use history::{History, Mapping, ReadError, ReadOptions};
+use pipeline::ambiguity::obstacles;
+use pipeline::spelling::unclear_operations;
 
 /// Checks a history against the model in the options. A history that is malformed or exceeds the
 /// budget is not an error: its verdict is unknown, with a reason. So is the verdict if the check panics.
@@ -100,7 +102,8 @@ pub fn check(history: &History, options: &Options) -> Report {
 }
 
 /// Drafts a mapping file in YAML for a history, even for one that cannot be read yet. The draft has what `mapping`
-/// says and what was recognised, and `OPEN` for each open question. The files are those of [`Mapping::read_files`].
+/// says and what was recognised, and `OPEN` for each question that keeps the model [`models::AUTOMATIC`] from a verdict. The
+/// files are those of [`Mapping::read_files`].
 ///
 /// # Errors
 /// If a file has no records with named fields, or exceeds a limit of the options.
@@ -118,7 +121,26 @@ pub fn draft_mapping(
     mapping: &Mapping,
     options: ReadOptions,
 ) -> Result<String, ReadError> {
-    mapping.draft(files, options, pipeline::spelling::unclear_operations)
+    let obstacles = |history: &History| {
+        obstacles(&[check(
+            history,
+            &Options::new(models::AUTOMATIC).without_proof(),
+        )])
+    };
+    mapping.draft(files, options, &obstacles, unclear_operations)
+}
+
+/// Like [`draft_mapping`], for files that have been checked with this mapping. It asks what keeps these reports from a verdict.
+///
+/// # Errors
+/// Those of [`draft_mapping`].
+pub fn draft_mapping_for(
+    files: &[(String, Vec<u8>)],
+    mapping: &Mapping,
+    options: ReadOptions,
+    reports: &[Report],
+) -> Result<String, ReadError> {
+    mapping.draft(files, options, &|_| obstacles(reports), unclear_operations)
 }
 
 /// Checks that a history is linearizable with respect to a specification of your own. The model,

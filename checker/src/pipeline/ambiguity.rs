@@ -4,11 +4,12 @@
 use serde_json::{Value, json};
 
 use crate::history::History;
+use crate::history::mapping::Obstacles;
 use crate::model::options::Options;
 use crate::report::{Report, Verdict};
 
 /// The field of a report's details for the [`Subject::lines`].
-pub(crate) const MAPPING_LINES: &str = "mapping_lines";
+pub(super) const MAPPING_LINES: &str = "mapping_lines";
 
 /// The field of a report's details for an initial value that the first reads suggest, and the verdict with it.
 pub(super) const SUGGESTED_INITIAL: &str = "suggested_initial";
@@ -179,4 +180,15 @@ pub(super) fn withdraw(report: Report, subject: Subject) -> Report {
 /// For [`Ambiguity::counts`]: true unless the check has not decided.
 pub(super) fn is_decided(report: &Report) -> bool {
     report.verdict != Verdict::Unknown
+}
+
+/// What keeps these reports from a verdict.
+pub(crate) fn obstacles(reports: &[Report]) -> Obstacles {
+    let mut obstacles = Obstacles::default();
+    for report in reports.iter().filter(|it| !is_decided(it)) {
+        let lines = report.details[MAPPING_LINES].as_array();
+        obstacles.is_unexplained |= lines.is_none();
+        obstacles.lines.extend(lines.into_iter().flatten().cloned());
+    }
+    obstacles
 }

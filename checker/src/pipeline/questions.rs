@@ -10,7 +10,7 @@ use std::rc::Rc;
 use hashbrown::{HashMap, HashSet};
 use serde_json::{Value, json};
 
-use super::ambiguity::{Ambiguity, MAPPING_LINES, Objection, Proof, Subject, is_decided};
+use super::ambiguity::{Ambiguity, Objection, Proof, Subject, is_decided};
 use super::conventions;
 use super::recording::field_with;
 use crate::history::ambiguity::{ADVICE, Outcomes, Question, quoted};
@@ -104,10 +104,8 @@ pub(crate) fn mention(history: &History, options: &Options, report: &mut Report)
         .chain(odd.iter().map(|it| (it.0, &it.1)))
         .collect();
     if !open.is_empty() {
-        let (list, stored, lines) = list(history, &open);
+        let (list, stored, _) = list(history, &open);
         report.details[QUESTIONS] = stored;
-        let known = report.details[MAPPING_LINES].as_array().cloned();
-        report.details[MAPPING_LINES] = known.into_iter().flatten().chain(lines).collect();
         let reason = report.reason.take().unwrap_or_default();
         report.reason = Some(if reason.ends_with(ADVICE) {
             format!("{reason}; also open: {list}")

@@ -233,7 +233,6 @@ fn one_edit_of_a_draft_leads_from_a_refusal_to_a_verdict() {
         "sent: start_ms",
         "took: duration_us",
         "fetch: read",
-        "\"no leader\": unknown",
     ] {
         let question = format!("{}: OPEN", answer.split_once(':').unwrap().0);
         assert_contains(&draft, &[&question]);

@@ -4,7 +4,7 @@
 
 use super::reader::{Format, ReadOptions, table_header, text_of};
 use crate::history::columns::locate;
-use crate::history::mapping::{Mode, draft, field_with_variants};
+use crate::history::mapping::{Mode, Obstacles, draft, field_with_variants};
 use crate::history::{History, Mapping, ReadError};
 
 /// The format of a file, and the header if it is a table.
@@ -93,6 +93,7 @@ impl Mapping {
         &self,
         files: &[(String, Vec<u8>)],
         options: ReadOptions,
+        obstacles: &dyn Fn(&History) -> Obstacles,
         unclear: fn(Vec<String>) -> Vec<String>,
     ) -> Result<String, ReadError> {
         let mut surveying = self.clone();
@@ -108,7 +109,12 @@ impl Mapping {
             Err(ReadError::Syntax { .. } | ReadError::Binary(_)) => None,
             read => Some(read?),
         };
-        Ok(draft(self, &survey, read.as_ref(), unclear))
+        let refused = Obstacles {
+            lines: Vec::new(),
+            is_unexplained: true,
+        };
+        let obstacles = read.as_ref().map_or(refused, obstacles);
+        Ok(draft(self, &survey, read.as_ref(), &obstacles, unclear))
     }
 }
 

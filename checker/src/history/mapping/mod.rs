@@ -42,6 +42,7 @@ pub(super) use cell::Cell;
 pub(crate) use cell::truth;
 use clients::Clients;
 pub(super) use clients::note_on_names;
+pub(crate) use draft::Obstacles;
 pub(super) use draft::{draft, field_with_variants};
 use endings::{Endings, Shape};
 pub(super) use jepsen::{has_meaning, meaningful_field, with_meanings};

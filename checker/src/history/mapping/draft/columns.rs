@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::super::inner_fields::parts_of_url;
 use super::super::layout::PARTS_MAX;
-use super::super::names::{ROLES, Role};
+use super::super::names::{ROLES, Role, Word};
 use super::super::statements::Mapping;
 use crate::history::{History, clock};
 
@@ -29,16 +29,12 @@ pub(super) struct Column<'a> {
 }
 
 impl<'a> Column<'a> {
-    /// The fields of the first `records` records, each followed by its parts.
-    pub(super) fn all(
-        survey: &'a History,
-        mapping: &Mapping,
-        records: usize,
-    ) -> impl Iterator<Item = Self> {
+    /// The fields of a file, each followed by its parts.
+    pub(super) fn all(survey: &'a History, mapping: &Mapping) -> impl Iterator<Item = Self> {
         let fields = &survey.origin().fields;
         let has_key = fields.iter().any(|it| it.1 == Some(Role::Key.name()));
         fields.iter().flat_map(move |(field, role)| {
-            let cells = survey.ignored_column(field).into_iter().take(records);
+            let cells = survey.ignored_column(field).into_iter();
             let cells = cells.map(|it| (!it.is_null()).then_some(it));
             let role = ROLES.iter().find(|it| Some(it.1) == *role).map(|it| it.0);
             // A name such as `phase` may stand for the operation or for the type of an event.
@@ -127,11 +123,6 @@ impl<'a> Column<'a> {
         };
         names.into_iter().map(part).collect()
     }
-
-    /// The number of records that have the field.
-    pub(super) fn count(&self) -> usize {
-        self.values.iter().map(|it| it.1.count).sum()
-    }
 }
 
 fn is_url(value: &Value) -> bool {
@@ -166,4 +157,34 @@ fn split(value: &Value, is_url: bool) -> Vec<(String, Value)> {
         }
     }
     all
+}
+
+/// The field whose only part names the operation, as in `"request": {"Put": {…}}`, if no other field does.
+pub(in crate::history) fn field_with_variants(survey: &History) -> Option<&str> {
+    let fields = &survey.origin().fields;
+    if fields.iter().any(|it| it.1 == Some(Role::F.name())) {
+        return None;
+    }
+    let mut outers: Vec<&str> = fields
+        .iter()
+        .filter_map(|it| Some(it.0.split_once('.')?.0))
+        .collect();
+    outers.dedup();
+    outers.into_iter().find(|outer| {
+        let parts = fields
+            .iter()
+            .filter_map(|it| Some((&it.0, it.0.strip_prefix(outer)?.strip_prefix('.')?)));
+        let mut has_one = vec![false; survey.len()];
+        let is_variant = |(field, part): (&String, &str)| {
+            let mut cells = has_one
+                .iter_mut()
+                .zip(survey.ignored_column(field))
+                .filter(|it| !it.1.is_null());
+            Word::parse(part).is_none()
+                && cells.all(|(has_one, it)| {
+                    survey.values().value(it).is_object() && !std::mem::replace(has_one, true)
+                })
+        };
+        parts.clone().count() > 1 && parts.into_iter().all(is_variant)
+    })
 }

@@ -1,29 +1,26 @@
 //! Drafts a mapping file. As long as nobody edits it, it says no more than the mapping that it was drafted with.
 //!
-//! One edit should lead to a verdict. So a draft also has the questions that only come up once others are answered, as far as a
-//! [`sample`] shows them.
+//! A draft asks about the ambiguities that keep the file from a verdict, and guesses no further ones. If the file is refused,
+//! or no line of a mapping is known to help, it asks about all that is unknown.
 
 mod columns;
-mod sample;
 mod text;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use hashbrown::HashSet;
 use serde_json::Value;
 
 use super::cell::Cell;
 use super::layout::word_of_type;
-use super::names::{Kind, ROLES, Role};
-use super::odd_answers::{odd_answers, without_numbers};
+use super::names::{Kind, ROLES, Role, is_usual_error};
+use super::odd_answers::odd_answers;
 use super::signals;
-use super::statements::{Mapping, OPEN, PUT_IF_ABSENT, WITH, is_about, scoped};
+use super::statements::{Mapping, OPEN, PUT_IF_ABSENT, WITH};
 use crate::history::{History, clock, name};
+pub(in crate::history) use columns::field_with_variants;
 use columns::{Column, Uses};
-use sample::Sample;
-pub(in crate::history) use sample::field_with_variants;
-use text::{FIELDS, OPERATIONS, OUTCOMES, examples, scalar, section};
+use text::{ANSWERS, FIELDS, OPERATIONS, OUTCOMES, TOP, examples, scalar, section};
 
 /// A field with more open values gets patterns.
 const VALUES_MAX: usize = 20;
@@ -32,23 +29,25 @@ const VALUES_MAX: usize = 20;
 const SHOWN_MAX: usize = 12;
 
 const UNIT: &str = "add its unit, as in duration_ms, unless the other time has none either";
-const ONLY_IF: &str = "  # only for the values that tell an outcome, or are placeholders";
 
 /// Open values, by the name under which `outcomes` has them.
 type Asked<'a> = BTreeMap<String, BTreeMap<String, Uses<'a>>>;
+
+/// What keeps a file from a verdict.
+#[derive(Default)]
+pub(crate) struct Obstacles {
+    /// The lines of a mapping that would settle its ambiguities, as JSON.
+    pub(crate) lines: Vec<Value>,
+    /// True if there is another obstacle.
+    pub(crate) is_unexplained: bool,
+}
 
 struct Draft<'a> {
     mapping: &'a Mapping,
     survey: &'a History,
     read: Option<&'a History>,
-    unclear: fn(Vec<String>) -> Vec<String>,
-    sample: &'a Sample<'a>,
-    /// The values that have no section yet.
-    asked: Asked<'a>,
-    /// The entries under `operations`.
-    operations: BTreeMap<String, String>,
-    /// By field: the operations in which it may have another meaning.
-    shared: BTreeMap<String, Vec<String>>,
+    obstacles: &'a Obstacles,
+    columns: Vec<Column<'a>>,
 }
 
 /// `survey` has every field as an unknown one. `read` is the history, unless the file was refused. `unclear` selects the
@@ -57,227 +56,256 @@ pub(in crate::history) fn draft(
     mapping: &Mapping,
     survey: &History,
     read: Option<&History>,
+    obstacles: &Obstacles,
     unclear: fn(Vec<String>) -> Vec<String>,
 ) -> String {
-    let mut draft = Draft {
+    let mut columns: Vec<Column> = Column::all(survey, mapping).collect();
+    columns.retain(|it| !(it.values.is_empty() && mapping.has_part_of(&it.name)));
+    let draft = Draft {
         mapping,
         survey,
         read,
-        unclear,
-        sample: &Sample::of(survey, mapping),
-        asked: read.map(open_values).unwrap_or_default(),
-        operations: stated_operations(mapping),
-        shared: BTreeMap::new(),
+        obstacles,
+        columns,
     };
-    let [mut fields, mut operations, mut outcomes] =
-        [FIELDS, OPERATIONS, OUTCOMES].map(str::to_owned);
-    for field in &draft.sample.columns {
-        if draft.sample.operation_fields.contains(&field.name) {
-            draft.ask_about_operations(field);
+    let fields = draft
+        .columns
+        .iter()
+        .map(|it| format!("  {}\n", draft.field(it)));
+    let fields: String = fields.collect();
+    let mut operations = stated_operations(mapping);
+    if obstacles.is_unexplained {
+        for operation in draft.unclear_operations(unclear) {
+            operations
+                .entry(operation)
+                .or_insert_with(|| OPEN.to_owned());
         }
     }
-    let mut names = Vec::new();
-    for column in Column::all(survey, mapping, survey.len()) {
-        if column.values.is_empty() && mapping.has_part_of(&column.name) {
-            continue;
-        }
-        let meaning = draft.meaning(&column);
-        let _ = writeln!(fields, "  {}", draft.field(&column, meaning));
-        outcomes.push_str(&draft.outcomes(&column, column.role.filter(|_| meaning.is_some())));
-        for operation in draft.shared.remove(&column.name).unwrap_or_default() {
-            let name = scalar(&scoped(&column.name, &operation));
-            let _ = writeln!(
-                fields,
-                "  {name}: {OPEN}  # only if it has another meaning there, such as old"
-            );
-        }
-        names.push(column.name);
-    }
-    outcomes.push_str(&scoped_sections(mapping, &names, draft.asked));
-    for (old, new) in draft.operations {
-        let _ = writeln!(operations, "  {}: {new}", scalar(&old));
-    }
-    fields + &operations + &outcomes
+    let answers = mapping
+        .stated
+        .answers
+        .iter()
+        .map(|it| (it.0.clone(), it.1.to_string()));
+    let answers = draft.entries("answers", answers.collect());
+    let answers = if answers.is_empty() {
+        answers
+    } else {
+        format!("{ANSWERS}{answers}")
+    };
+    format!(
+        "{TOP}{}{FIELDS}{fields}{}{OPERATIONS}{}{answers}{OUTCOMES}{}",
+        draft.settings(),
+        draft.other_fields(),
+        draft.entries("operations", operations),
+        draft.outcomes()
+    )
 }
 
 impl<'a> Draft<'a> {
-    /// None if that is an open question.
+    /// The entries of the obstacles' lines in one section.
+    fn offered(&self, section: &'a str) -> impl Iterator<Item = (&'a String, &'a Value)> + use<'a> {
+        let lines = self.obstacles.lines.iter();
+        lines
+            .filter_map(move |line| line[section].as_object())
+            .flatten()
+    }
+
+    /// The stated entries of a section, and the open ones with their possible meanings.
+    fn entries(&self, section: &'a str, mut entries: BTreeMap<String, String>) -> String {
+        for (key, _) in self.offered(section) {
+            let meanings = self.offered(section).filter(|it| it.0 == key);
+            let meanings: Vec<String> = meanings.map(|it| name(it.1.clone())).collect();
+            entries
+                .entry(key.clone())
+                .or_insert(format!("{OPEN}  # {}", meanings.join(" or ")));
+        }
+        let lines = entries
+            .iter()
+            .map(|(key, meaning)| format!("  {}: {meaning}\n", scalar(key)));
+        lines.collect()
+    }
+
+    /// The entries outside the sections.
+    fn settings(&self) -> String {
+        let stated = &self.mapping.stated;
+        let mut text = String::new();
+        for (key, value) in [
+            ("model", stated.model.as_deref().map(scalar)),
+            (
+                "initial",
+                (!stated.initial.is_null()).then(|| stated.initial.to_string()),
+            ),
+            (
+                "numbers",
+                stated.has_numbers_as_text.then(|| "text".to_owned()),
+            ),
+        ] {
+            let offered = self.obstacles.lines.iter().find_map(|it| it.get(key));
+            if let Some(value) = value.or(offered.map(|it| format!("{OPEN}  # perhaps {it}"))) {
+                let _ = writeln!(text, "{key}: {value}");
+            }
+        }
+        text
+    }
+
+    /// None if the field is unknown.
     fn meaning(&self, column: &Column) -> Option<&'a str> {
-        let is_doubtful =
-            |role: &str| contradicts(role, &column.values) || is_contested(self.survey, role);
         let usual = column.role.map(Role::name);
-        let usual = usual.filter(|it| self.read.is_some() || !is_doubtful(it));
+        let usual = usual.filter(|it| self.read.is_some() || !is_contested(self.survey, it));
         let stated = self.mapping.field(&column.name);
         stated.map(|it| &*it.meaning).or(usual)
     }
 
-    fn is_clock(&self, field: &str) -> bool {
-        clock::of_field(field).is_some()
+    /// The line under `fields`. That of a field which does not matter is a comment.
+    fn field(&self, column: &Column) -> String {
+        let field = scalar(&column.name);
+        let is_within = |outer: &str| {
+            column
+                .name
+                .strip_prefix(outer)
+                .is_some_and(|it| it.is_empty() || it.starts_with('.'))
+        };
+        let is_asked =
+            self.obstacles.is_unexplained || self.offered("fields").any(|it| is_within(it.0));
+        let is_clock = clock::of_field(&column.name).is_some()
             && self
                 .read
-                .is_some_and(|history| history.ignored_fields().all(|it| it != field))
-    }
-
-    /// The line under `fields`.
-    fn field(&self, column: &Column, meaning: Option<&str>) -> String {
-        let field = scalar(&column.name);
-        match meaning {
+                .is_some_and(|history| history.ignored_fields().all(|it| it != column.name));
+        match self.meaning(column) {
             Some("duration")
                 if self.read.is_none() && self.mapping.unit(&column.name).is_none() =>
             {
                 format!("{field}: duration  # {UNIT}")
             }
             Some(meaning) => format!("{field}: {meaning}"),
-            None if self.is_clock(&column.name) => format!("# {field}: time"),
+            None if is_clock => format!("# {field}: time"),
+            None if !is_asked => format!("# {field}: ignore  # {}", examples(&column.values)),
             None if column.has_parts => format!("{field}: {OPEN}  # as a whole; its parts follow"),
             None => format!("{field}: {OPEN}  # {}", examples(&column.values)),
         }
     }
 
-    /// Asks for the names of the operations in a field, and about the fields that mean something else in one of them.
-    fn ask_about_operations(&mut self, field: &Column) {
-        let entry = match &self.sample.operation_fields[..] {
-            [_] => OPEN.to_owned(),
-            _ => format!("{OPEN}  # only if {} is f", scalar(&field.name)),
-        };
-        let unclear = (self.unclear)(field.values.iter().map(|it| name(it.0.clone())).collect());
-        for f in unclear.iter().take(VALUES_MAX) {
-            self.operations.entry(f.clone()).or_insert(entry.clone());
-        }
-        for operation in self.sample.operations(&field.name) {
-            let (f, kind) = (
-                &operation.name,
-                Kind::of(self.mapping.renamed(&operation.name)),
-            );
-            let is_unclear = unclear.contains(f) && self.mapping.renamed(f) == f;
-            let may_be_cas = |answer: &Column| {
-                let mut own = self.sample.own_fields(&operation);
-                kind == Kind::Cas
-                    || (is_unclear
-                        && own.any(|it| operation.presence(it) != operation.presence(answer)))
-            };
-            if kind == Kind::Cas {
-                for column in self.sample.shared_conditions(&operation) {
-                    self.shared
-                        .entry(column.name.clone())
-                        .or_default()
-                        .push(f.clone());
-                }
-            }
-            // Of the fields that come together, one is enough to tell a variant.
-            let mut presences = HashSet::new();
-            for column in self
-                .sample
-                .columns
-                .iter()
-                .filter(|it| kind != Kind::Read && !it.has_parts)
-            {
-                let may_be_answer = matches!(column.role, None | Some(Role::Output));
-                let mut open = BTreeMap::new();
-                if may_be_answer {
-                    open = operation.codes(column);
-                }
-                let may_be_condition = matches!(column.role, None | Some(Role::Old));
-                let optional = may_be_condition.then(|| self.sample.optional(column, &operation));
-                if let Some(values) = optional.flatten()
-                    && presences.insert(operation.presence(column))
-                {
-                    if kind == Kind::Other {
-                        self.ask_about_variants(f, &column.name, &values);
-                    }
-                    if may_be_answer && may_be_cas(column) {
-                        open.extend(operation.lacking(column).map(|it| ("null".to_owned(), it)));
-                    }
-                }
-                if !open.is_empty() {
-                    self.asked
-                        .entry(scoped(&column.name, f))
-                        .or_default()
-                        .extend(open);
-                }
-            }
-        }
+    /// The stated fields that have no column, such as those at the top of the file.
+    fn other_fields(&self) -> String {
+        let fields = self.mapping.fields.iter();
+        let others = fields.filter(|field| self.columns.iter().all(|it| it.name != field.name));
+        others
+            .map(|it| format!("  {}: {}\n", scalar(&it.name), it.meaning))
+            .collect()
     }
 
-    /// A few words, such as `NX` and `XX`, each make another operation.
-    fn ask_about_variants(
-        &mut self,
-        operation: &str,
-        field: &str,
-        values: &BTreeMap<String, Uses>,
-    ) {
-        let variant = format!("{operation}{WITH}{field}");
-        if self.mapping.variants().any(|it| it == (operation, field)) {
-            return;
+    /// The operations that no model has, and those other than a `cas` that expect a value.
+    fn unclear_operations(&self, unclear: fn(Vec<String>) -> Vec<String>) -> Vec<String> {
+        let with_role = |role| self.columns.iter().filter(move |it| it.role == Some(role));
+        let Some(field) = with_role(Role::F).next() else {
+            return Vec::new();
+        };
+        let names: Vec<String> = field.values.iter().map(|it| name(it.0.clone())).collect();
+        let mut all = unclear(names.clone());
+        all.truncate(VALUES_MAX);
+        for old in with_role(Role::Old).filter(|_| self.read.is_none()) {
+            let users = field
+                .cells
+                .iter()
+                .zip(&old.cells)
+                .filter_map(|(f, old)| old.and(*f));
+            let users = users
+                .collect::<BTreeSet<u32>>()
+                .into_iter()
+                .map(|at| &names[at as usize]);
+            let others = users.filter(|f| Kind::of(self.mapping.renamed(f)) != Kind::Cas);
+            all.extend(others.map(|f| format!("{f}{WITH}{}", old.name)));
         }
-        let is_word = |it: &String| it.chars().all(char::is_alphabetic) && it != "false";
-        let variants: Vec<String> =
-            if (2..=SHOWN_MAX).contains(&values.len()) && values.keys().all(is_word) {
-                values.keys().map(|it| format!("{variant}={it}")).collect()
-            } else {
-                // A version of 0 may stand for no value.
-                let zero = values.contains_key("0").then(|| format!("{variant}=0"));
-                zero.into_iter().chain([variant]).collect()
-            };
-        for variant in variants {
-            let entry = format!("{OPEN}  # only if these are another operation, such as a cas");
-            self.operations.entry(variant).or_insert(entry);
+        all
+    }
+
+    /// All values that are open in the fields of the obstacles, and the stated ones.
+    fn outcomes(&self) -> String {
+        let mut asked = self.read.map(open_values).unwrap_or_default();
+        asked.retain(|field, _| {
+            self.obstacles.is_unexplained || self.offered("outcomes").any(|it| it.0 == field)
+        });
+        for (field, values) in self.offered("outcomes") {
+            let column = self.columns.iter().find(|it| it.name == *field);
+            let mut cells = column.into_iter().flat_map(|it| &it.values);
+            if let Some((value, uses)) = cells.find(|it| values.get(name(it.0.clone())).is_some()) {
+                asked
+                    .entry(field.clone())
+                    .or_default()
+                    .entry(name(value.clone()))
+                    .or_insert(*uses);
+            }
         }
+        let sections = self
+            .columns
+            .iter()
+            .map(|it| self.values(it, asked.remove(&it.name).unwrap_or_default()));
+        sections.collect::<String>() + &self.other_sections(asked)
     }
 
     /// The part of `outcomes` for a field.
-    fn outcomes(&mut self, column: &Column<'a>, role: Option<Role>) -> String {
-        let (mapping, field) = (self.mapping, column.name.as_str());
-        let mut open = self.asked.remove(field).unwrap_or_default();
+    fn values(&self, column: &Column<'a>, mut open: BTreeMap<String, Uses<'a>>) -> String {
         let mut defaults = Vec::new();
         // Once an unknown field tells outcomes, all its values need a meaning.
+        let role = column.role.filter(|_| self.meaning(column).is_some());
         let role = role.or((!open.is_empty()).then_some(Role::Outcome));
         if let Some(role) = role.filter(|it| it.tells_outcome()) {
             for (value, uses) in &column.values {
                 let text = name(value.clone());
-                if open.contains_key(&text) || mapping.entry(field, &text).is_some() {
+                if open.contains_key(&text) || self.mapping.entry(&column.name, &text).is_some() {
                     continue;
                 }
                 let is_asked = match role {
-                    Role::Type => word_of_type(&Cell::of(value)).is_none(),
-                    _ => self.read.is_none() || matches!(role, Role::Status | Role::Outcome),
+                    Role::Type => self.read.is_none() && word_of_type(&Cell::of(value)).is_none(),
+                    _ => self.read.is_none() || (column.role.is_none() && !open.is_empty()),
                 };
                 match signals::usual(role, &Cell::of(value)) {
                     Some((usual, _)) if usual.is_single() => {
-                        defaults.push((text, usual.names()[0]));
+                        defaults.push((text, usual.names()[0]))
                     }
-                    Some(_) if is_asked => drop(open.insert(text, *uses)),
+                    Some(_) if is_asked && !is_usual_error(&text) => drop(open.insert(text, *uses)),
                     _ => {}
                 }
             }
         }
-        // Without the other answers, nothing shows which of these values matter.
-        let may_matter = match role {
-            None => self.sample.may_tell_outcomes(field) && !self.is_clock(field),
-            Some(
-                Role::Value | Role::Output | Role::Old | Role::New | Role::End | Role::Duration,
-            ) => self.read.is_none(),
-            Some(_) => false,
-        };
-        let mut remark = "";
-        if may_matter {
-            (open, remark) = (possible_outcomes(&column.values, role.is_none()), ONLY_IF);
+        section(
+            self.mapping,
+            &column.name,
+            open,
+            &|it| self.without_keys(it),
+            &defaults,
+        )
+    }
+
+    /// The parts of `outcomes` that are about a field in one operation, or about one that this file lacks.
+    fn other_sections(&self, mut asked: Asked) -> String {
+        for (name, _) in &self.mapping.outcomes {
+            asked.entry(name.clone()).or_default();
         }
-        // If the lack of a field has a meaning, any value needs one, too.
-        let is_lack_asked = |(name, values): (&String, &BTreeMap<String, Uses>)| {
-            is_about(name, field) && values.contains_key("null")
+        asked.retain(|name, _| self.columns.iter().all(|it| it.name != *name));
+        let sections = asked.into_iter();
+        sections
+            .map(|(name, open)| section(self.mapping, &name, open, &str::to_owned, &[]))
+            .collect()
+    }
+
+    /// A message with `*` for each word that is a key or a client, so that a mapping also fits the next log.
+    fn without_keys(&self, message: &str) -> String {
+        let keys = self
+            .columns
+            .iter()
+            .filter(|it| matches!(it.role, Some(Role::Key | Role::Process)));
+        let is_key = |word: &str| {
+            keys.clone()
+                .any(|column| column.values.iter().any(|it| it.0 == word))
         };
-        if role.is_none() && open.is_empty() && self.asked.iter().any(is_lack_asked) {
-            let count = column.count();
-            open.extend(
-                column
-                    .values
-                    .first()
-                    .map(|it| ("*".to_owned(), Uses { count, ..it.1 })),
-            );
-        }
-        let general = |text: &str| self.sample.without_labels(text);
-        section(mapping, (field, remark), open, &general, &defaults)
+        let word = |word: &str| match word.trim_matches(|it| "\"'(),:".contains(it)) {
+            bare if message.contains(' ') && !bare.is_empty() && is_key(bare) => {
+                word.replacen(bare, "*", 1)
+            }
+            _ => word.to_owned(),
+        };
+        message.split(' ').map(word).collect::<Vec<_>>().join(" ")
     }
 }
 
@@ -314,18 +342,6 @@ fn is_contested(survey: &History, role: &str) -> bool {
             > 1
 }
 
-/// The parts of `outcomes` that are about a field in one operation.
-fn scoped_sections(mapping: &Mapping, fields: &[String], mut asked: Asked) -> String {
-    for (name, _) in &mapping.outcomes {
-        asked.entry(name.clone()).or_default();
-    }
-    asked.retain(|name, _| !fields.contains(name) && fields.iter().any(|it| is_about(name, it)));
-    asked
-        .into_iter()
-        .map(|(name, open)| section(mapping, (&name, ""), open, &str::to_owned, &[]))
-        .collect()
-}
-
 fn stated_operations(mapping: &Mapping) -> BTreeMap<String, String> {
     let renames = mapping
         .renames
@@ -336,47 +352,4 @@ fn stated_operations(mapping: &Mapping) -> BTreeMap<String, String> {
         .iter()
         .map(|it| (it.clone(), PUT_IF_ABSENT.to_owned()));
     renames.chain(insertions).collect()
-}
-
-/// True if the values of a field do not fit the role that its name suggests. A `reply` with a few words is a status, and an `Ok`
-/// with many values is what was read.
-fn contradicts(role: &str, values: &[(Value, Uses)]) -> bool {
-    let are_words = || {
-        values.iter().all(|it| {
-            it.0.as_str()
-                .is_some_and(|text| without_numbers(text) == text)
-        })
-    };
-    ([Role::Output, Role::Start, Role::End]
-        .iter()
-        .any(|it| it.name() == role)
-        && (2..=SHOWN_MAX).contains(&values.len())
-        && are_words())
-        || (role == Role::Ok.name() && values.len() > SHOWN_MAX)
-}
-
-/// The values of a field that could be codes or messages.
-fn possible_outcomes<'a>(
-    values: &[(Value, Uses<'a>)],
-    is_unknown: bool,
-) -> BTreeMap<String, Uses<'a>> {
-    let are_codes =
-        is_unknown && values.len() <= SHOWN_MAX && values.iter().any(|it| it.1.count > 1);
-    let texts = values
-        .iter()
-        .filter(|it| !(it.0.is_array() || it.0.is_object()))
-        .map(|(value, uses)| (name(value.clone()), *uses));
-    let possible: BTreeMap<String, Uses> = texts
-        .filter(|(text, uses)| {
-            are_codes
-                || (text.starts_with('-') && (uses.count > 1 || values.len() <= SHOWN_MAX))
-                || without_numbers(text).contains(char::is_alphabetic)
-        })
-        .collect();
-    let wordings: HashSet<String> = possible.keys().map(|it| without_numbers(it)).collect();
-    if wordings.len() <= VALUES_MAX {
-        possible
-    } else {
-        BTreeMap::new()
-    }
 }

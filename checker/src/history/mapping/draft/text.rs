@@ -15,10 +15,13 @@ use crate::history::name;
 /// A longer value gets a pattern.
 const CHARS_MAX: usize = 120;
 
-pub(super) const FIELDS: &str = "\
+pub(super) const TOP: &str = "\
 # Replace each OPEN that applies, then run `ordeal check` with `--mapping` and this file.
 # Leave the others: an OPEN says nothing. Add `--draft-mapping NEW` to list questions that come up next.
+# `model: kv` and `initial: 0` replace those flags. `numbers: text` says that 5 comes back as \"5\".
+";
 
+pub(super) const FIELDS: &str = "
 # The meaning of each field:
 #   process, f, key    the client, the name of the operation, its object (several fields can be the key)
 #   value              what a write writes or a read returns; or input and output; old and new for a cas
@@ -39,6 +42,11 @@ pub(super) const OPERATIONS: &str = "
 # `add: put if absent` is for a write that only succeeds if there is no value.
 # `set with etag: cas` holds for the records that have this field, and `set with mode=NX` for one of its values.
 operations:
+";
+
+pub(super) const ANSWERS: &str = "
+# What each operation answers, as with --answers.
+answers:
 ";
 
 pub(super) const OUTCOMES: &str = "
@@ -78,7 +86,7 @@ pub(super) fn examples(values: &[(Value, Uses)]) -> String {
 /// The part of `outcomes` for one field. `general` gives the pattern for an open value, unless there are many.
 pub(super) fn section(
     mapping: &Mapping,
-    (field, remark): (&str, &str),
+    field: &str,
     open: BTreeMap<String, Uses>,
     general: &dyn Fn(&str) -> String,
     defaults: &[(String, &str)],
@@ -132,11 +140,7 @@ pub(super) fn section(
     if lines.is_empty() {
         return String::new();
     }
-    format!(
-        "  {}:{remark}\n    {}\n",
-        scalar(field),
-        lines.join("\n    ")
-    )
+    format!("  {}:\n    {}\n", scalar(field), lines.join("\n    "))
 }
 
 /// A text as YAML, which includes the strings of JSON.

@@ -12,7 +12,7 @@ use ordeal_checker::history::{History, ReadError, ReadOptions};
 use ordeal_checker::models::{Answers, Setting};
 use ordeal_checker::transactions::NamedLevel;
 use ordeal_checker::{
-    Budget, Model, Options, Report, Task, Verdict, check_mapped, draft_mapping, models,
+    Budget, Model, Options, Report, Task, Verdict, check_mapped, draft_mapping_for, models,
 };
 use ordeal_control::stderr::note;
 use ordeal_review::report::page_of_history;
@@ -101,7 +101,7 @@ pub(super) struct Check {
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
 
-    /// Draft a file for --mapping, with OPEN for all that is not understood
+    /// Draft a file for --mapping, with OPEN for each question that keeps the history from a verdict
     #[arg(long, value_name = "FILE")]
     draft_mapping: Option<PathBuf>,
 
@@ -226,17 +226,21 @@ impl Check {
             ReadError::Binary(message) if self.history.len() > 1 => UsageError(message).into(),
             error => explain(error, &self.history[0]),
         };
-        if let Some(path) = &self.draft_mapping {
-            write_draft(
-                &draft_mapping(&files, &mapping, options).map_err(explain)?,
-                path,
-            )?;
-        }
         let progress = progress("checking".into());
         let history = mapping.read_files(&files, options);
-        drop(files);
-        let reports = history.map(check_whole);
+        let files = self.draft_mapping.as_ref().map(|path| (path, files));
+        let reports: Result<Vec<Report>, _> = history.map(check_whole);
         progress.finish_and_clear();
+        if let Some((path, files)) = files {
+            // The check may have used up the time.
+            let options = ReadOptions {
+                deadline: Instant::now().checked_add(self.budget.time),
+                ..options
+            };
+            let reports = reports.as_deref().unwrap_or_default();
+            let draft = draft_mapping_for(&files, &mapping, options, reports);
+            write_draft(&draft.map_err(explain)?, path)?;
+        }
         reports.map_err(explain)
     }
 
@@ -447,7 +451,7 @@ fn write_draft(draft: &str, path: &Path) -> anyhow::Result<()> {
         .and_then(|mut file| file.write_all(draft.as_bytes()))
         .with_context(|| format!("cannot write the mapping to {name}"))?;
     note(format!(
-        "wrote {name}: replace each OPEN in it, then check again with --mapping {name}"
+        "wrote {name}: replace any OPEN in it, then check again with --mapping {name}"
     ));
     Ok(())
 }
