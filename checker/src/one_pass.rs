@@ -147,13 +147,13 @@ impl Tally<'_> {
         if !self.key.is_null() {
             details["key"] = self.key.clone();
         }
-        let ops = rows.iter().map(|&row| self.history.op(row as usize));
+        let rows = rows.iter().map(|&row| row as usize);
         let anomaly = Anomaly {
             name: finding.name.to_owned(),
             count: 1,
             is_minimum: false,
             explanation: vec![message(finding, &details)],
-            ops: ops.collect(),
+            ops: self.history.shown_ops(rows, Vec::new()),
             details,
         };
         self.found.push((finding, anomaly));

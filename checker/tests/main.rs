@@ -22,6 +22,7 @@ mod formats;
 mod generated;
 mod large;
 mod named_levels;
+mod proofs;
 mod random;
 mod recorded;
 mod references;

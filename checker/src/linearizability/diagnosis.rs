@@ -7,13 +7,16 @@
 //! nodes, or be the last one seen and come from more than one. Without nodes, it must come from most
 //! readers or be the last one seen.
 
-use hashbrown::HashSet;
+use hashbrown::{HashMap, HashSet};
 use serde_json::Value;
 
+use super::described::Described;
 use super::state_space::{StateSpace, TimedOp};
 use crate::glossary::{LOST_WRITE, NOT_LINEARIZABLE, STALE_READ};
 use crate::history::{Call, Calls, History, Outcome};
 use crate::objects::Effect;
+use crate::objects::kv::text;
+use crate::objects::register::Action;
 
 /// A legal order of some operations that cannot be continued.
 pub(super) struct DeadEnd {
@@ -50,13 +53,12 @@ impl Diagnosis {
     }
 }
 
-/// Blames the operation at which the longest orders get stuck, if they agree on one. `describe`
-/// puts an operation into words.
+/// Blames the operation at which the longest orders get stuck, if they agree on one.
 pub(super) fn of_orders(
     space: &mut dyn StateSpace,
     operations: &[TimedOp],
     orders: &[DeadEnd],
-    describe: &dyn Fn(u32) -> String,
+    described: &[Described],
 ) -> Option<Diagnosis> {
     let longest = orders.first()?;
     let class_of = |number: u32| operations[number as usize].class;
@@ -85,15 +87,23 @@ pub(super) fn of_orders(
         }
         state = space.step(state, class_of(number))?;
     }
-    let stuck = describe(longest.stuck);
-    Some(match (name, obstacle.map(describe)) {
-        (Some(name), Some(write)) if is_read => Diagnosis {
-            missed: obstacle.map(|it| [it, longest.stuck]),
-            ..Diagnosis::new(name, format!("{stuck} saw the state from before {write}"))
+    let stuck = described[longest.stuck as usize].attributed();
+    // An operation of unknown outcome may not have happened, so the next one of known outcome stands for it.
+    let since = longest.order.iter().skip_while(|it| Some(**it) != obstacle);
+    let witness = since
+        .copied()
+        .find(|it| described[*it as usize].has_known_outcome());
+    let sentence = match witness.map(|it| described[it as usize].attributed()) {
+        Some(other) if !is_read => format!("{stuck} succeeded in spite of {other}"),
+        Some(write) if witness == obstacle => format!("{stuck} saw the state from before {write}"),
+        Some(other) => format!("{stuck} saw an older state than {other}"),
+        None => format!("no order of the operations allows {stuck}"),
+    };
+    Some(match (name, obstacle) {
+        (Some(name), Some(obstacle)) => Diagnosis {
+            missed: is_read.then_some([obstacle, longest.stuck]),
+            ..Diagnosis::new(name, sentence)
         },
-        (Some(name), Some(other)) => {
-            Diagnosis::new(name, format!("{stuck} succeeded in spite of {other}"))
-        }
         // The proof for a custom object may leave out the operation that produced the state.
         (_, None) if is_read && operations.len() == 1 && !space.is_custom() => Diagnosis::new(
             "garbage-read",
@@ -118,12 +128,15 @@ pub(super) fn is_lost_write(
     operations: &[TimedOp],
     [write, read]: [TimedOp; 2],
 ) -> bool {
-    let observed = |it: &TimedOp| space.access(it.class)?.observed().filter(|_| !it.is_open());
+    let Some(actions) = actions(history, space, operations) else {
+        return false;
+    };
+    let observed = |it: &TimedOp| actions[&it.class].observed().filter(|_| !it.is_open());
     let Some(old) = observed(&read).filter(|_| write.ret < read.invoke) else {
         return false;
     };
     let earlier = operations.iter().filter(|it| it.ret < read.invoke);
-    let earlier = earlier.filter_map(|it| space.access(it.class)?.written());
+    let earlier = earlier.filter_map(|it| actions[&it.class].written());
     let earlier: HashSet<u32> = earlier.collect();
     let later = operations.iter().filter(|it| it.ret >= read.ret);
     let later = later.filter_map(|it| Some((it, observed(it)?)));
@@ -147,6 +160,40 @@ pub(super) fn is_lost_write(
         .filter(|it| has_nodes || observed(it).is_some());
     let all: HashSet<_> = all.map(witness).collect();
     2 * agreeing.len() > all.len() || (fresh.is_empty() && (!has_nodes || agreeing.len() > 1))
+}
+
+/// By class: what an operation does to a register. None unless the object is one, as a string is that is only put and read.
+fn actions(
+    history: &History,
+    space: &dyn StateSpace,
+    operations: &[TimedOp],
+) -> Option<HashMap<u32, Action>> {
+    let mut numbers = HashMap::new();
+    let mut number = |row: u32| {
+        let next = numbers.len() as u32;
+        *numbers
+            .entry(text(
+                &history.values().value(history.row(row as usize).value),
+            ))
+            .or_insert(next)
+    };
+    let mut actions = HashMap::new();
+    for it in operations {
+        if actions.contains_key(&it.class) {
+            continue;
+        }
+        let action = match (space.access(it.class), history.row(it.invoke as usize).f) {
+            (Some(action), _) => action,
+            _ if space.is_custom() => return None,
+            (_, "get" | "read") if !it.is_open() => Action::Read(number(it.ret)),
+            (_, "put" | "write" | "delete") if space.effect(it.class) == Effect::Overwrites => {
+                Action::Write(number(it.invoke))
+            }
+            _ => return None,
+        };
+        actions.insert(it.class, action);
+    }
+    Some(actions)
 }
 
 /// Decides whether a proof shows a lost write of a set or a log that only grows: one of its

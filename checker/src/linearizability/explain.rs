@@ -7,14 +7,15 @@ use hashbrown::{HashMap, HashSet};
 use serde_json::{Value, json};
 
 use super::context::Context;
+use super::described::{Described, FAILED, line};
 use super::diagnosis::{self, DeadEnd, Diagnosis};
 use super::evidence::Evidence;
 use super::shrink::{self, Core};
 use super::state_space::{StateSpace, TimedOp};
 use super::window::{self, Window};
 use crate::glossary::{LOST_WRITE, STALE_READ};
-use crate::history::operation::{Moment, abridged, attribution};
-use crate::history::{Call, Calls, History, Outcome, Process};
+use crate::history::mapping::accesses::may_have_held;
+use crate::history::{Call, History, Outcome};
 use crate::objects::register::NEVER;
 use crate::report::Report;
 use crate::sort::Sort;
@@ -64,6 +65,7 @@ impl Proof {
                 let core = numbers.map(|it| (it, operations[it as usize]));
                 let mut core = core.collect();
                 if contradiction.reason.is_none() && contradiction.elements.is_empty() {
+                    shrink::take_earliest_read(space, operations, &mut core);
                     shrink::end_at_first_violation(space, &mut core, &mut Vec::new(), tracker);
                 }
                 (core, None)
@@ -112,7 +114,7 @@ pub(crate) fn explain(
     let mut rows: Vec<usize> = described.iter().flat_map(Described::rows).collect();
     rows.sort_unstable();
 
-    let mut paragraphs = list(history, &described, &rows, evidence);
+    let mut paragraphs = list(&described, &rows, evidence);
     paragraphs.extend(cut.map(|reset| {
         let index = history.index(reset.invoke as usize);
         format!("What ended before op {index} began does not matter: that operation sets the whole state.")
@@ -133,7 +135,7 @@ pub(crate) fn explain(
         summary.clone_from(&contradiction.reason);
         if let (Some(lost), Some(reason)) = (contradiction.lost, &contradiction.reason) {
             let lost = Described::new(history, calls, &operations[lost as usize]);
-            summary = Some(lost.acknowledged(history, reason));
+            summary = Some(lost.acknowledged(reason));
             found.name = STALE_READ;
         }
         found.name = contradiction.name.unwrap_or(found.name);
@@ -145,7 +147,7 @@ pub(crate) fn explain(
     }
     if let [only] = &described[..]
         && !space.is_custom()
-        && let Some(failed) = failed_source(history, calls, only.call, elements)
+        && let Some(failed) = failed_source(context, only.call, elements)
     {
         let (cause, advice) = explain_failed_source(history, failed);
         (found.name, summary) = ("aborted-read", Some(cause));
@@ -176,6 +178,8 @@ pub(crate) fn explain(
             "stuck": described[order.stuck as usize].index,
         })
     };
+    let open = proof.iter().filter(|it| it.completion().is_none());
+    let later = open.filter_map(|it| history.later_completion(it.invoke as usize));
     report.explanation = paragraphs;
     report.details = json!({
         "operations": described.iter().map(Described::data).collect::<Vec<_>>(),
@@ -183,7 +187,7 @@ pub(crate) fn explain(
         "confirmed_by_second_engine": is_confirmed,
         "cause": {"name": found.name, "count": found.count},
     });
-    report.counterexample = rows.into_iter().map(|row| history.op(row)).collect();
+    report.counterexample = history.shown_ops(rows.into_iter(), later.collect());
     found
 }
 
@@ -197,8 +201,8 @@ fn diagnose(
     orders: &[DeadEnd],
 ) -> Diagnosis {
     let timed: Vec<TimedOp> = core.iter().map(|&(_, it)| it).collect();
-    let describe = |number: u32| described[number as usize].attributed(history);
-    let Some(found) = diagnosis::of_orders(space, &timed, orders, &describe) else {
+    let describe = |number: u32| described[number as usize].attributed();
+    let Some(found) = diagnosis::of_orders(space, &timed, orders, described) else {
         return Diagnosis::general();
     };
     let recorded = |number: u32| operations[core[number as usize].0 as usize];
@@ -214,12 +218,7 @@ fn diagnose(
 }
 
 /// A heading, and a line for each operation. `rows` are their sorted rows.
-fn list(
-    history: &History,
-    described: &[Described],
-    rows: &[usize],
-    evidence: &Evidence,
-) -> Vec<String> {
+fn list(described: &[Described], rows: &[usize], evidence: &Evidence) -> Vec<String> {
     let mut paragraphs = vec![match described.len() {
         1 => "This operation is impossible, whatever else happened:".to_owned(),
         many => format!("No order of these {many} operations is legal, whatever else happened:"),
@@ -236,7 +235,7 @@ fn list(
             ),
         });
     }
-    paragraphs.extend(shown.iter().map(|repeats| line(history, repeats)));
+    paragraphs.extend(shown.iter().map(|repeats| line(repeats)));
     paragraphs
 }
 
@@ -271,130 +270,11 @@ fn describe_window(
     ));
 }
 
-/// Marks an operation that failed.
-const FAILED: &str = " (failed)";
-
-/// An operation in words.
-struct Described {
-    call: Call,
-    /// The index of the invocation.
-    index: u64,
-    process: Process,
-    text: String,
-    outcome: Outcome,
-    /// True if the outcome is known but irrelevant to the violation.
-    is_weakened: bool,
-}
-
-impl Described {
-    fn new(history: &History, calls: &Calls, operation: &TimedOp) -> Self {
-        let call = calls.invoked_in(operation.invoke);
-        let call = call.expect("an operation is a call");
-        let is_ok = call.outcome(history) == Outcome::Ok;
-        Described::of_call(history, call, operation.is_open() && is_ok)
-    }
-
-    fn of_call(history: &History, call: Call, is_weakened: bool) -> Self {
-        let invocation = history.op(call.invoke as usize);
-        let outcome = call.outcome(history);
-        let mut text = invocation.f;
-        let argument = abridged(&invocation.value);
-        if !invocation.value.is_null() {
-            text = format!("{text} {argument}");
-        }
-        match (outcome, call.completion()) {
-            (Outcome::Ok, Some(row)) => {
-                let answer = abridged(&history.op(row).value);
-                if invocation.value.is_null() || answer != argument {
-                    text = format!("{text} → {answer}");
-                }
-            }
-            (Outcome::Fail, _) => text.push_str(FAILED),
-            _ => {}
-        }
-        Described {
-            call,
-            index: invocation.index,
-            process: invocation.process,
-            text,
-            outcome,
-            is_weakened,
-        }
-    }
-
-    fn rows(&self) -> impl Iterator<Item = usize> + use<> {
-        std::iter::once(self.call.invoke as usize).chain(self.call.completion())
-    }
-
-    /// "read → 5 (process 2 on n1, op 7)"
-    fn attributed(&self, history: &History) -> String {
-        let mut nodes = self.rows().filter_map(|row| history.op(row).node);
-        let by = attribution(self.process, nodes.next().as_deref(), self.index);
-        format!("{} {by}", self.text)
-    }
-
-    /// "add 5, acknowledged at 8.31 s, is missing from every later read"
-    fn acknowledged(&self, history: &History, fate: &str) -> String {
-        let row = self.call.completion().unwrap_or_default();
-        let (time_ns, index) = (history.row(row).time, history.index(row));
-        // Without a clock, the time is the number of the op, or 0.
-        let when = match time_ns {
-            0..10_000_000 => format!("by op {index}"),
-            _ => format!("at {:.2} s", time_ns as f64 / 1e9),
-        };
-        format!("{}, acknowledged {when}, {fate}", self.text)
-    }
-
-    /// True if the other operation repeats this one, with no other shown operation in between.
-    /// `rows` are the sorted rows of all shown operations.
-    fn is_repeated_by(&self, other: &Described, rows: &[usize]) -> bool {
-        let is_plain = |it: &Described| it.outcome != Outcome::Info && !it.is_weakened;
-        let end = self.call.complete as usize;
-        let start = other.call.invoke as usize;
-        (self.process, &self.text) == (other.process, &other.text)
-            && is_plain(self)
-            && is_plain(other)
-            && rows.partition_point(|&row| row <= end) == rows.partition_point(|&row| row < start)
-    }
-
-    fn data(&self) -> Value {
-        json!({ "index": self.index, "text": self.text, "weakened": self.is_weakened })
-    }
-}
-
-/// Describes an operation that a process ran once, or several times in a row.
-fn line(history: &History, repeats: &[Described]) -> String {
-    let (first, last) = (&repeats[0], &repeats[repeats.len() - 1]);
-    let times = match repeats.len() {
-        1 => String::new(),
-        times => format!(", {times} times"),
-    };
-    let index = first.index;
-    let span = match last.call.completion().map(|row| history.index(row)) {
-        Some(end) if last.outcome != Outcome::Info => format!("from op {index} to op {end}"),
-        Some(end) => format!("invoked at op {index}, outcome unknown since op {end}"),
-        None => format!("invoked at op {index}, never completed"),
-    };
-    let note = if first.is_weakened {
-        " (when it ended does not matter)"
-    } else {
-        ""
-    };
-    let (process, text) = (first.process, &first.text);
-    let moment = |row: usize| Moment::of(&history.op(row));
-    let end = last.call.completion().map(moment);
-    let clock = moment(first.call.invoke as usize).times_until(end);
-    format!("process {process}: {text}{times}, {span}{clock}{note}")
-}
-
 /// A failed operation whose value this operation returned, if no other operation has that value.
 /// Only the given elements of the answer are considered, or all of them if none are given.
-fn failed_source(
-    history: &History,
-    calls: &Calls,
-    reader: Call,
-    elements: &[Value],
-) -> Option<Call> {
+fn failed_source(context: &Context, reader: Call, elements: &[Value]) -> Option<Call> {
+    let (history, calls) = (context.history, context.calls);
+    let may_have_held = may_have_held(history, &context.options.initial);
     let completion = reader.completion()?;
     let values = history.values();
     let answer = values.value(history.row(completion).value);
@@ -425,7 +305,9 @@ fn failed_source(
             }
             if let Some((failed, is_explained)) = sources.get_mut(&value) {
                 if call.outcome(history) == Outcome::Fail {
-                    failed.get_or_insert(call);
+                    if row.f != "cas" || may_have_held(row.key, &argument[0]) {
+                        failed.get_or_insert(call);
+                    }
                 } else {
                     *is_explained = true;
                 }

@@ -34,6 +34,7 @@
 mod context;
 mod custom;
 mod decode;
+mod described;
 mod diagnosis;
 mod evidence;
 mod explain;

@@ -63,12 +63,32 @@ pub(crate) fn shrink_and_cut(
     let is_long = core.len() > SHORT;
     let cut = is_long.then(|| latest_cut(space, operations, &core, tracker));
     let Some((reset, later)) = cut.flatten() else {
-        return (halve(space, core, None, tracker), None);
+        let core = halve(space, core, None, tracker);
+        let plainer = without_timeouts(space, operations, &core, tracker);
+        return (plainer.unwrap_or(core), None);
     };
     let mut core = halve(space, later, Some(reset), tracker);
     let reset = operations[reset as usize];
     add_source(space, operations, &mut core, reset);
     (core, Some(reset))
+}
+
+/// If a proof has operations of unknown outcome: one for the same last answer that has none, and is no longer.
+fn without_timeouts(
+    space: &mut dyn StateSpace,
+    operations: &[TimedOp],
+    core: &Core,
+    tracker: &BudgetTracker,
+) -> Option<Core> {
+    let has_timeouts = |core: &Core| core.iter().any(|it| operations[it.0 as usize].is_open());
+    let ended = core.iter().filter(|(_, it)| !it.is_open());
+    let &(number, last) = ended
+        .max_by_key(|(_, it)| it.ret)
+        .filter(|_| core.len() <= SHORT && has_timeouts(core))?;
+    let earlier = prefix(space, operations, last.ret);
+    let other = around(space, &earlier, &[number], tracker)?;
+    Some(halve(space, other, Some(number), tracker))
+        .filter(|it| it.len() <= core.len() && !has_timeouts(it))
 }
 
 /// The smallest invalid part of a history that can be found in a few attempts.
@@ -106,6 +126,29 @@ fn first_core(
     // The whole history may have been too long to decide in one attempt.
     end_at_first_violation(space, &mut core, &mut near, tracker);
     core
+}
+
+/// If a proof ends with a read: replaces it by the earliest one with the same answer that follows the same operations.
+pub(super) fn take_earliest_read(space: &dyn StateSpace, operations: &[TimedOp], core: &mut Core) {
+    let ended = core.iter().copied().filter(|(_, it)| !it.is_open());
+    let last = ended.clone().max_by_key(|(_, it)| it.ret);
+    let Some((number, read)) = last.filter(|(_, it)| space.effect(it.class) == Effect::Observes)
+    else {
+        return;
+    };
+    let after = ended
+        .map(|(_, it)| it.ret)
+        .filter(|&ret| ret < read.invoke)
+        .max();
+    let is_same =
+        |it: &TimedOp| it.class == read.class && Some(it.invoke) > after && it.ret < read.ret;
+    let same = (0..)
+        .zip(operations.iter().copied())
+        .filter(|(_, it)| is_same(it));
+    if let Some(earliest) = same.min_by_key(|(_, it)| it.ret) {
+        core.retain(|it| it.0 != number && it.0 != earliest.0);
+        core.insert(core.partition_point(|it| it.0 < earliest.0), earliest);
+    }
 }
 
 /// Ends an invalid history at the earliest return at which it is found invalid. If that shortens it,

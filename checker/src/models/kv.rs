@@ -162,7 +162,8 @@ fn with_string_values(history: &History, empty: &Value) -> History {
         text if text.is_empty() => empty.clone(),
         text => text.into(),
     };
-    let mut history = history.clone();
+    let (recorded, mut history) = (history, history.clone());
+    history.set_derived_from(recorded);
     for row in 0..history.len() {
         let op = history.row(row);
         if op.process == Process::Nemesis {

@@ -105,13 +105,14 @@ pub(super) fn check(
             check(other, options, &detectors[..at], explain && is_proof, plain)
         };
         let found = detect(history, options, &report);
-        report = settle(report, found, &inner);
+        report = settle(history, report, found, &inner);
     }
     report
 }
 
 /// The report, unless another reading has another verdict.
 pub(super) fn settle<'a>(
+    history: &History,
     mut report: Report,
     found: impl IntoIterator<Item = Ambiguity<'a>>,
     check: Check,
@@ -124,8 +125,11 @@ pub(super) fn settle<'a>(
         let mut last = (ambiguity.readings == 0).then(|| (0, report.clone()));
         let mut stands = ambiguity.readings > 0;
         for reading in 0..ambiguity.readings {
-            if stands && let Some(history) = (ambiguity.read)(reading) {
-                let other = check(&history, explains);
+            if stands && let Some(mut read) = (ambiguity.read)(reading) {
+                if explains && !report.counterexample.is_empty() {
+                    read.set_derived_from(history);
+                }
+                let other = check(&read, explains);
                 stands = !objects(&other);
                 last = Some((reading, other));
             }

@@ -52,7 +52,7 @@ fn check_from(history: &History, model: &Model, first: usize, check: Check) -> R
     }
     let report = check_guessed(history, model, check);
     let found = refusals(history, model, report.verdict);
-    ambiguity::settle(report, found, check)
+    ambiguity::settle(history, report, found, check)
 }
 
 /// The calls whose answers may be refusals.

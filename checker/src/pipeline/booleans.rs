@@ -133,5 +133,5 @@ pub(super) fn check_deletes(
             let lines = answer_lines("delete", [Answers::Existed, Answers::Ignored]);
             Ambiguity::new(Subject::new(reason, lines), || Some(history.clone()))
         });
-    ambiguity::settle(report, found, &|other, _| check(other))
+    ambiguity::settle(history, report, found, &|other, _| check(other))
 }

@@ -84,6 +84,7 @@ pub(super) fn with_numbers(history: &History) -> History {
         }
     }
     let mut converted = history.clone();
+    converted.set_derived_from(history);
     converted.origin_mut().stated.has_numbers_as_text = true;
     for (row, &value) in history.value_column().iter().enumerate() {
         let value = converted
@@ -130,7 +131,9 @@ fn fill_in_counters(model: &Model, history: &mut Cow<History>, operations: &[Opt
     else {
         return;
     };
+    let recorded = history.clone();
     let history = history.to_mut();
+    history.set_derived_from(&recorded);
     let zero = history.values_mut().integer(0);
     let mut changed = HashSet::new();
     for row in 0..=last {

@@ -142,6 +142,9 @@ impl<'a> Prefixes<'a> {
         rows.sort_unstable();
         let mut prefix = self.history.selected(&rows);
         prefix.extent = Extent::Prefix;
+        if explain {
+            prefix.set_derived_from(self.history);
+        }
         (options.model.check)(&prefix, &options).ok()
     }
 }

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::ambiguity::SUGGESTED_INITIAL;
 use crate::history::entry::entries;
+use crate::history::mapping::accesses::may_have_held;
 use crate::history::{History, name};
 use crate::model::InitialHint;
 use crate::model::operation::is_read;
@@ -110,8 +111,13 @@ fn first_values(history: &History) -> Vec<(Value, Value)> {
     let value = |id| history.values().value(id);
     let mut keys: HashMap<Value, Key> = HashMap::new();
     let entries = entries(history).unwrap_or_default();
+    let may_have_held = may_have_held(history, &Value::Null);
     for entry in &entries {
         let (argument, answer) = (value(entry.argument), value(entry.answer));
+        if entry.f == "cas" && !entry.may_have_happened() && !may_have_held(entry.key, &argument[0])
+        {
+            continue;
+        }
         for access in accesses(entry.f, value(entry.key), &argument, &answer) {
             let key = keys.entry(access.key).or_default();
             if let Some(value) = access.read.filter(|_| entry.is_ok()) {

@@ -35,7 +35,7 @@ pub(super) fn settle(history: &History, options: &Options, report: Report) -> Re
     let detectors: [Detector; 2] = [whole_fields, words];
     detectors.iter().fold(report, |report, detect| {
         let found = detect(history, options, &report);
-        ambiguity::settle(report, found, &check)
+        ambiguity::settle(history, report, found, &check)
     })
 }
 

@@ -231,6 +231,7 @@ fn check_completed(history: &History, unknown_argument: Option<u32>, options: &O
     if let Some(row) = unknown_argument.filter(|_| report.verdict == Verdict::Invalid) {
         let mut before = history.rebuilt(&mut (0..row as usize), &mut |_, _| true);
         before.extent = Extent::Prefix;
+        before.set_derived_from(history);
         report = check_strictly(&before, &options());
         if report.verdict != Verdict::Invalid {
             let index = history.index(row as usize);

@@ -76,7 +76,7 @@ pub(crate) fn check(history: &History, options: &Options) -> Report {
         }),
         ..Ambiguity::new(Subject::default(), || narrowed.take())
     };
-    ambiguity::settle(widened, [found], &|other, _| {
+    ambiguity::settle(history, widened, [found], &|other, _| {
         super::check(other, &options.without_proof().remaining_since(started))
     })
 }

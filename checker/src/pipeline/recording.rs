@@ -125,7 +125,7 @@ pub(super) fn rounding<'a>(
         ))
     };
     let note = format!(
-        "the proof adds {slack:?} to each duration, because the times may have been rounded"
+        "the times may have been rounded, so the proof allows each operation {slack:?} more"
     );
     vec![Ambiguity {
         readings: usize::from(!(separates && needs_its_processes(history, options))),

@@ -142,6 +142,7 @@ impl History {
         self.is_without_real_time |= other.is_without_real_time;
         self.restart = other.restart;
         self.origin.clone_from(&other.origin);
+        self.recorded.clone_from(&other.recorded);
         self.ambiguities.clone_from(&other.ambiguities);
         self.timing.clone_from(&other.timing);
     }

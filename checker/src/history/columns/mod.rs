@@ -3,6 +3,7 @@
 mod marks;
 mod metadata;
 mod origin;
+mod recorded;
 mod sparse;
 
 use std::sync::{Arc, OnceLock};
@@ -50,6 +51,7 @@ pub struct History {
     /// The completions whose outcomes are open, with the numbers of their questions in `origin`.
     open: Sparse<u32>,
     origin: Arc<Origin>,
+    recorded: Option<Arc<recorded::Recorded>>,
     functions: Vec<String>,
     values: Values,
     notes: Vec<String>,

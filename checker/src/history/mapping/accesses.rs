@@ -1,9 +1,12 @@
 //! The reads and the writes of a history, told apart by their usual names. Finding them needs neither a model nor pairs.
 
+use std::cell::LazyCell;
+
 use hashbrown::{HashMap, HashSet};
+use serde_json::Value;
 
 use super::names::Kind;
-use crate::history::{History, Process, Type, ValueId};
+use crate::history::{History, Process, Type, ValueId, name};
 
 /// The completion of a read that has succeeded, or the invocation of any other operation.
 #[derive(Clone, Copy)]
@@ -79,4 +82,28 @@ pub(crate) fn splits_a_key(history: &History, column: &[ValueId]) -> bool {
                 .or_insert(column[row])
                 != column[row]
         })
+}
+
+/// Tells whether a key may have held a value: none, an initial one, or one that was read or written.
+pub(crate) fn may_have_held<'a>(
+    history: &'a History,
+    initial: &'a Value,
+) -> impl Fn(ValueId, &Value) -> bool + 'a {
+    let held = LazyCell::new(|| {
+        let value = |it: &ReadOrWrite| match history.values().value(it.value) {
+            pair if it.kind == Kind::Cas => pair[1].clone(),
+            value => value,
+        };
+        accesses(history)
+            .map(|it| (it.key, name(value(&it))))
+            .collect::<HashSet<_>>()
+    });
+    move |key, value| {
+        let mut by_key = initial.as_object().into_iter().flat_map(|it| it.values());
+        value.is_null()
+            || *value == ""
+            || value == initial
+            || by_key.any(|it| it == value)
+            || held.contains(&(key, name(value.clone())))
+    }
 }

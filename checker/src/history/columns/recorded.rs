@@ -1,0 +1,81 @@
+//! A history may be derived from another: as a prefix, with other spellings of its values, or as another reading. A proof
+//! still shows each op as it was recorded.
+
+use std::sync::{Arc, OnceLock};
+
+use hashbrown::HashMap;
+
+use super::History;
+use crate::history::{Op, Type};
+
+#[derive(Debug)]
+pub(super) struct Recorded {
+    history: History,
+    /// By index. Empty unless all indexes differ.
+    rows: OnceLock<HashMap<u64, usize>>,
+}
+
+impl History {
+    /// Keeps the history that this one is derived from, or the one that that is derived from.
+    pub(crate) fn set_derived_from(&mut self, original: &History) {
+        let recorded = || {
+            Arc::new(Recorded {
+                history: original.clone(),
+                rows: OnceLock::new(),
+            })
+        };
+        self.recorded = Some(original.recorded.clone().unwrap_or_else(recorded));
+    }
+
+    /// The recorded history, and the row in it that has this op.
+    fn recorded_row(&self, row: usize) -> (&History, usize) {
+        let found = self
+            .recorded
+            .as_deref()
+            .and_then(|Recorded { history, rows }| {
+                let rows = rows.get_or_init(|| {
+                    let rows: HashMap<u64, usize> = (0..history.len())
+                        .map(|it| (history.index(it), it))
+                        .collect();
+                    if rows.len() == history.len() {
+                        rows
+                    } else {
+                        HashMap::new()
+                    }
+                });
+                Some((history, *rows.get(&self.index(row))?))
+            });
+        found.unwrap_or((self, row))
+    }
+
+    /// An op with the process, the time and the value that were recorded. One that was read as another operation or with
+    /// another outcome keeps its value.
+    pub(crate) fn shown_op(&self, row: usize) -> Op {
+        let (history, at) = self.recorded_row(row);
+        let (mut op, recorded) = (self.op(row), history.row(at));
+        (op.process, op.time) = (recorded.process, recorded.time);
+        if (recorded.f, recorded.type_) == (&op.f, op.type_) {
+            op.value = history.values().value(recorded.value);
+        }
+        op
+    }
+
+    /// The recorded completion of an invocation that has none in this history, with its row in the recording.
+    pub(crate) fn later_completion(&self, invocation: usize) -> Option<(usize, Op)> {
+        let (history, at) = self.recorded_row(invocation);
+        let processes = history.process_column();
+        let next = (at + 1..history.len()).find(|&row| processes[row] == processes[at])?;
+        (history.row(next).type_ != Type::Invoke).then(|| (next, history.op(next)))
+    }
+
+    /// The shown ops of some rows and the `later` completions, in the order of the recording.
+    pub(crate) fn shown_ops(
+        &self,
+        rows: impl Iterator<Item = usize>,
+        mut later: Vec<(usize, Op)>,
+    ) -> Vec<Op> {
+        later.extend(rows.map(|row| (self.recorded_row(row).1, self.shown_op(row))));
+        later.sort_by_key(|it| it.0);
+        later.into_iter().map(|it| it.1).collect()
+    }
+}
