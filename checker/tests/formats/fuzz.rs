@@ -264,6 +264,16 @@ fn is_header(line: &[u8]) -> bool {
         .is_ok_and(|it| it.ordeal == "history" && it.version == 1 && it.process.is_none())
 }
 
+/// True if the line of a client has a field that is neither one of an `Op` nor was ignored.
+fn uses_other_field(line: &[u8], read: &History) -> bool {
+    let fields: serde_json::Map<_, _> =
+        serde_json::from_slice(line.trim_ascii()).unwrap_or_default();
+    let own = "index time process type f key value error node revision".split(' ');
+    let known: Vec<&str> = own.chain(read.ignored_fields()).collect();
+    fields.get("process").is_some_and(|it| it != "nemesis")
+        && fields.keys().any(|it| !known.contains(&it.as_str()))
+}
+
 /// Each line by itself.
 fn lines_are_read_as_serde_reads_them(bytes: &[u8]) {
     for line in bytes.split(|&byte| byte == b'\n') {
@@ -273,6 +283,8 @@ fn lines_are_read_as_serde_reads_them(bytes: &[u8]) {
         let expected = serde_json::from_slice::<serde_json::Value>(line.trim_ascii())
             .and_then(|_| serde_json::from_slice::<Op>(line.trim_ascii()));
         match (jsonl::read(whole.as_slice()), expected) {
+            // Another name of a field, such as `val`, has a meaning that an `Op` does not know.
+            (Ok(read), Ok(_)) if uses_other_field(line, &read) => assert_eq!(read.len(), 1),
             (Ok(read), Ok(op)) => assert_eq!(ops(&read), [op]),
             (Ok(read), Err(_)) if line.trim_ascii().is_empty() || is_header(line) => {
                 assert!(read.is_empty());
