@@ -150,10 +150,15 @@ pub fn draft_mapping_for(
 /// See [`Specification`].
 pub fn check_with<M: Specification>(model: &M, history: &History, options: &Options) -> Report {
     timed(history, options, || {
-        pipeline::check_with(history, options, &|history, options| {
-            let report = linearizability::check_objects(model, history, options);
-            report.unwrap_or_else(|reason| Report::unknown(options.model.name, reason))
-        })
+        pipeline::ambiguity::check(
+            history,
+            options,
+            &pipeline::WITHOUT_A_MODEL,
+            &|history, options| {
+                let report = linearizability::check_objects(model, history, options);
+                report.unwrap_or_else(|reason| Report::unknown(options.model.name, reason))
+            },
+        )
     })
 }
 

@@ -1,6 +1,8 @@
 //! A verdict must not rest on a guess. Detectors return what is ambiguous, [`settle`] checks the other readings, and
 //! [`withdraw`] takes back a verdict that one of them changes.
 
+use std::time::Instant;
+
 use serde_json::{Value, json};
 
 use crate::history::History;
@@ -8,7 +10,7 @@ use crate::history::mapping::Obstacles;
 use crate::model::options::Options;
 use crate::report::{Report, Verdict};
 
-/// The field of a report's details for the [`Subject::lines`].
+/// The field of a report's details for the [`Reason::lines`].
 pub(super) const MAPPING_LINES: &str = "mapping_lines";
 
 /// The field of a report's details for an initial value that the first reads suggest, and the verdict with it.
@@ -18,12 +20,14 @@ pub(super) const SUGGESTED_INITIAL: &str = "suggested_initial";
 pub(super) type Check<'a> = &'a dyn Fn(&History, bool) -> Report;
 
 /// Finds what may change the verdict of a report.
-pub(super) type Detector = for<'a> fn(&'a History, &'a Options, &Report) -> Vec<Ambiguity<'a>>;
+pub(crate) type Detector = for<'a> fn(&'a History, &'a Options, &Report) -> Option<Ambiguity<'a>>;
 
 /// Something that can be read in several ways, of which a report has assumed one.
-pub(super) struct Ambiguity<'a> {
-    /// Only called if the verdict is withdrawn.
-    pub(super) subject: Box<dyn FnOnce(&Objection) -> Subject + 'a>,
+pub(crate) struct Ambiguity<'a> {
+    /// Its subject, and the lines of a mapping that would settle it.
+    pub(super) reason: Reason,
+    /// Gives the reason instead, if that depends on the reading that has changed the verdict.
+    pub(super) narrow: Option<Narrow<'a>>,
     /// The number of other readings. 0 if they cannot be checked, so that no verdict stands.
     pub(super) readings: usize,
     /// The history in each of them. None if it is the same.
@@ -33,10 +37,12 @@ pub(super) struct Ambiguity<'a> {
     pub(super) proof: Proof,
 }
 
-/// What is ambiguous, as a report says it.
+type Narrow<'a> = Box<dyn FnOnce(&Objection) -> Reason + 'a>;
+
+/// Why a report has no verdict.
 #[derive(Default)]
-pub(super) struct Subject {
-    pub(super) reason: String,
+pub(super) struct Reason {
+    pub(super) text: String,
     /// For each reading that a mapping can state: that line, as JSON.
     pub(super) lines: Vec<Value>,
     /// A field for the report's details.
@@ -60,29 +66,38 @@ pub(super) struct Objection<'a> {
     pub(super) changes: &'a dyn Fn(&History) -> bool,
 }
 
-impl Subject {
-    pub(super) fn new(reason: impl Into<String>, lines: Vec<Value>) -> Self {
-        Subject {
-            reason: reason.into(),
+impl Reason {
+    pub(super) fn new(text: impl Into<String>, lines: Vec<Value>) -> Self {
+        Reason {
             lines,
-            detail: None,
+            ..Reason::from(text.into())
+        }
+    }
+}
+
+impl From<String> for Reason {
+    fn from(text: String) -> Self {
+        Reason {
+            text,
+            ..Reason::default()
         }
     }
 }
 
 impl<'a> Ambiguity<'a> {
     /// One whose other readings cannot be checked.
-    pub(super) fn unchecked(subject: Subject) -> Self {
+    pub(super) fn unchecked(reason: Reason) -> Self {
         Ambiguity {
             readings: 0,
-            ..Ambiguity::new(subject, || None)
+            ..Ambiguity::new(reason, || None)
         }
     }
 
     /// One with one other reading.
-    pub(super) fn new(subject: Subject, read: impl Fn() -> Option<History> + 'a) -> Self {
+    pub(super) fn new(reason: Reason, read: impl Fn() -> Option<History> + 'a) -> Self {
         Ambiguity {
-            subject: Box::new(|_| subject),
+            reason,
+            narrow: None,
             readings: 1,
             read: Box::new(move |_| read()),
             counts: |_| true,
@@ -91,18 +106,21 @@ impl<'a> Ambiguity<'a> {
     }
 }
 
-/// Checks a history in all its readings. Those of each detector are checked with the detectors before it.
-pub(super) fn check(
+/// Checks a history in all its readings, within one budget. Those of each detector are checked with the detectors before it.
+pub(crate) fn check(
     history: &History,
     options: &Options,
     detectors: &[Detector],
-    explain: bool,
-    plain: Check,
+    plain: &dyn Fn(&History, &Options) -> Report,
 ) -> Report {
-    let mut report = plain(history, explain);
+    let started = Instant::now();
+    let mut report = plain(history, options);
     for (at, detect) in detectors.iter().enumerate() {
-        let inner = |other: &History, is_proof| {
-            check(other, options, &detectors[..at], explain && is_proof, plain)
+        let inner = |other: &History, explain: bool| {
+            let mut options = options.remaining_since(started);
+            options.explain &= explain;
+            options.certify &= explain;
+            check(other, &options, &detectors[..at], plain)
         };
         let found = detect(history, options, &report);
         report = settle(history, report, found, &inner);
@@ -118,41 +136,43 @@ pub(super) fn settle<'a>(
     check: Check,
 ) -> Report {
     for ambiguity in found {
-        let verdict = report.verdict;
-        let objects = |other: &Report| other.verdict != verdict && (ambiguity.counts)(other);
-        let changes = |history: &History| objects(&check(history, false));
-        let explains = matches!(ambiguity.proof, Proof::Other(_));
-        let mut last = (ambiguity.readings == 0).then(|| (0, report.clone()));
-        let mut stands = ambiguity.readings > 0;
-        for reading in 0..ambiguity.readings {
-            if stands && let Some(mut read) = (ambiguity.read)(reading) {
-                if explains && !report.counterexample.is_empty() {
-                    read.set_derived_from(history);
-                }
-                let other = check(&read, explains);
-                stands = !objects(&other);
-                last = Some((reading, other));
-            }
+        if ambiguity.readings == 0 {
+            return withdraw(report, ambiguity.reason);
         }
-        match (last, ambiguity.proof) {
-            (Some((reading, other)), _) if !stands => {
+        let objects = |other: &Report| other.verdict != report.verdict && (ambiguity.counts)(other);
+        let explains = matches!(ambiguity.proof, Proof::Other(_));
+        let mut last = None;
+        for reading in 0..ambiguity.readings {
+            let Some(mut read) = (ambiguity.read)(reading) else {
+                continue;
+            };
+            if explains && !report.counterexample.is_empty() {
+                read.set_derived_from(history);
+            }
+            let other = &*last.insert(check(&read, explains));
+            if objects(other) {
+                let changes = &|history: &History| objects(&check(history, false));
                 let objection = Objection {
                     reading,
                     own: &report,
-                    other: &other,
-                    changes: &changes,
+                    other,
+                    changes,
                 };
-                let subject = (ambiguity.subject)(&objection);
-                return withdraw(report, subject);
+                let reason = ambiguity
+                    .narrow
+                    .map_or(ambiguity.reason, |it| it(&objection));
+                return withdraw(report, reason);
             }
-            (_, Proof::Own(note)) => report.notes.extend(note),
-            (Some((_, other)), Proof::Other(note))
+        }
+        match (ambiguity.proof, last) {
+            (Proof::Own(note), _) => report.notes.extend(note),
+            (Proof::Other(note), Some(other))
                 if note.is_none() || cited(&other) != cited(&report) =>
             {
                 report = other;
                 report.notes.extend(note);
             }
-            _ => {}
+            (Proof::Other(_), _) => {}
         }
     }
     report
@@ -165,15 +185,15 @@ fn cited(report: &Report) -> Vec<u64> {
 }
 
 /// A report without a verdict. It keeps only what holds in every reading.
-pub(super) fn withdraw(report: Report, subject: Subject) -> Report {
+pub(super) fn withdraw(report: Report, reason: Reason) -> Report {
     let mut unknown = Report {
         figures: report.figures,
         not_understood: report.not_understood,
-        ..Report::unknown(&report.model, subject.reason)
+        ..Report::unknown(&report.model, reason.text)
     };
     let kept = ["expected", SUGGESTED_INITIAL].map(|name| (name, report.details[name].clone()));
-    let lines = (!subject.lines.is_empty()).then(|| (MAPPING_LINES, json!(subject.lines)));
-    for (name, value) in kept.into_iter().chain(lines).chain(subject.detail) {
+    let lines = (!reason.lines.is_empty()).then(|| (MAPPING_LINES, json!(reason.lines)));
+    for (name, value) in kept.into_iter().chain(lines).chain(reason.detail) {
         if !value.is_null() {
             unknown.details[name] = value;
         }
@@ -181,7 +201,6 @@ pub(super) fn withdraw(report: Report, subject: Subject) -> Report {
     unknown
 }
 
-/// For [`Ambiguity::counts`]: true unless the check has not decided.
 pub(super) fn is_decided(report: &Report) -> bool {
     report.verdict != Verdict::Unknown
 }

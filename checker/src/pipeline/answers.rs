@@ -13,7 +13,7 @@
 use hashbrown::{HashMap, HashSet};
 use serde_json::Value;
 
-use super::ambiguity::{self, Ambiguity, Check, Proof, Subject};
+use super::ambiguity::{self, Ambiguity, Check, Proof, Reason};
 use super::booleans::{self, answer_lines};
 use crate::history::operation::abridged;
 use crate::history::{Call, History, Outcome, Type};
@@ -105,7 +105,7 @@ fn refusals<'a>(history: &'a History, model: &'a Model, verdict: Verdict) -> Opt
         } else {
             Proof::Own(None)
         },
-        ..Ambiguity::new(Subject::new(reason, lines), read)
+        ..Ambiguity::new(Reason::new(reason, lines), read)
     })
 }
 
@@ -374,7 +374,7 @@ fn not_understood(
             Answers::ALL.into_iter().filter(fits),
         )
     });
-    let mut report = ambiguity::withdraw(report, Subject::new(reason, lines.collect()));
+    let mut report = ambiguity::withdraw(report, Reason::new(reason, lines.collect()));
     for it in writes {
         let f = &history.functions()[it.function];
         if report.not_understood.iter().all(|other| other.f != *f) {

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use serde_json::{Value, json};
 
-use super::ambiguity::{self, Ambiguity, Subject};
+use super::ambiguity::{self, Ambiguity, Reason};
 use crate::history::mapping::{is_one_of, truth};
 use crate::history::{Call, History, Type, ValueId, name};
 use crate::model::operation::Refusal;
@@ -131,7 +131,7 @@ pub(super) fn check_deletes(
         .filter(|_| report.verdict == Verdict::Valid)
         .map(|reason| {
             let lines = answer_lines("delete", [Answers::Existed, Answers::Ignored]);
-            Ambiguity::new(Subject::new(reason, lines), || Some(history.clone()))
+            Ambiguity::new(Reason::new(reason, lines), || Some(history.clone()))
         });
     ambiguity::settle(history, report, found, &|other, _| check(other))
 }

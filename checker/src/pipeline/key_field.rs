@@ -9,10 +9,10 @@ use std::time::Instant;
 use hashbrown::{HashMap, HashSet};
 use serde_json::Value;
 
-use super::ambiguity::{self, Ambiguity, Detector, Proof, Subject, is_decided};
+use super::ambiguity::{self, Ambiguity, Proof, Reason, is_decided};
 use super::key_words::Words;
 use crate::history::ambiguity::{ADVICE, field_lines, quoted};
-use crate::history::mapping::accesses::{invocations, splits_a_key, written_value};
+use crate::history::mapping::accesses::{invocations, kinds, splits_a_key, written_value};
 use crate::history::mapping::{Kind, is_explained, is_named_like_a_key};
 use crate::history::{History, NODE_FIELDS, Type, ValueId, name};
 use crate::model::options::Options;
@@ -26,26 +26,26 @@ const ENOUGH: usize = 8;
 
 /// Checks a history again with unknown fields as parts of its keys.
 pub(super) fn settle(history: &History, options: &Options, report: Report) -> Report {
+    let spans_registers =
+        history.origin().is_free_form && is_of_registers(options) && options.model.spans_keys;
+    if !is_decided(&report)
+        || !(options.by_key || spans_registers)
+        || history.ignored_fields().next().is_none()
+    {
+        return report;
+    }
     let options = &options.without_proof();
     let started = Instant::now();
     let check = |keyed: &History, _| {
         let report = (options.model.check)(keyed, &options.remaining_since(started));
         report.unwrap_or_else(|reason| Report::unknown(options.model.name, reason))
     };
-    let detectors: [Detector; 2] = [whole_fields, words];
-    detectors.iter().fold(report, |report, detect| {
-        let found = detect(history, options, &report);
-        ambiguity::settle(history, report, found, &check)
-    })
-}
-
-/// False if keys do not matter, or the report has no verdict, or the history has no unknown field.
-fn may_matter(history: &History, options: &Options, report: &Report) -> bool {
-    let spans_registers =
-        history.origin().is_free_form && is_of_registers(options) && options.model.spans_keys;
-    report.verdict != Verdict::Unknown
-        && (options.by_key || spans_registers)
-        && history.ignored_fields().next().is_some()
+    let is_invalid = report.verdict == Verdict::Invalid;
+    let words = std::iter::once_with(|| is_invalid.then(|| words(history, options)));
+    let found = whole_fields(history, options, is_invalid)
+        .into_iter()
+        .chain(words.flatten().flatten());
+    ambiguity::settle(history, report, found, &check)
 }
 
 fn is_of_registers(options: &Options) -> bool {
@@ -59,15 +59,11 @@ fn reads_values(history: &History, options: &Options) -> bool {
 
 fn whole_fields<'a>(
     history: &'a History,
-    options: &'a Options,
-    report: &Report,
+    options: &Options,
+    is_invalid: bool,
 ) -> Vec<Ambiguity<'a>> {
-    if !may_matter(history, options, report) {
-        return Vec::new();
-    }
     let is_free_form = history.origin().is_free_form;
     let has_keys = history.key_column().iter().any(|key| !key.is_null());
-    let is_invalid = report.verdict == Verdict::Invalid;
     let reads_values = reads_values(history, options);
     let is_suspect = |field: &&str| {
         let is_named = is_named_like_a_key(field);
@@ -115,11 +111,9 @@ fn whole_fields<'a>(
         Ambiguity {
             counts: if is_free_form { |_| true } else { is_decided },
             proof: Proof::Own(note),
-            ..Ambiguity::new(subject(history, &fields), move || {
-                Some(keyed(
-                    history,
-                    fields.iter().map(|it| history.ignored_column(it)),
-                ))
+            ..Ambiguity::new(reason(history, &fields), move || {
+                let columns = fields.iter().map(|it| history.ignored_column(it));
+                Some(keyed(history, columns))
             })
         }
     };
@@ -142,13 +136,9 @@ fn combinations<'a>(fields: &[&'a str], joins: bool) -> Vec<Vec<&'a str>> {
 }
 
 /// The words of unknown fields, such as URLs or requests, that may remove a violation as the key.
-fn words<'a>(history: &'a History, options: &'a Options, report: &Report) -> Vec<Ambiguity<'a>> {
-    let applies = report.verdict == Verdict::Invalid
-        && may_matter(history, options, report)
-        && history.origin().is_free_form
-        && reads_values(history, options)
-        && history.key_column().iter().all(|key| key.is_null());
-    if !applies {
+fn words<'a>(history: &'a History, options: &Options) -> Vec<Ambiguity<'a>> {
+    let has_keys = history.key_column().iter().any(|key| !key.is_null());
+    if has_keys || !history.origin().is_free_form || !reads_values(history, options) {
         return Vec::new();
     }
     let fits = |(_, column): &(&str, Vec<ValueId>)| {
@@ -157,15 +147,15 @@ fn words<'a>(history: &'a History, options: &'a Options, report: &Report) -> Vec
             && Agreement::of(history, column, &options.initial).allows_key(false)
     };
     let ambiguity = |(field, column): (&str, Vec<ValueId>)| {
-        let subject = Subject {
-            reason: format!(
+        let reason = Reason {
+            text: format!(
                 "the history has no keys, and the verdict depends on whether a word in the unknown field {field:?} is one: in a \
                  mapping, write `{field}.path: key` for a URL, `{field}.NAME: key` for a part of an object, or else `{field}: ignore`"
             ),
             lines: field_lines(field, &["ignore"]),
             detail: Some((POSSIBLE_KEYS, [field].into())),
         };
-        Ambiguity::new(subject, move || Some(keyed(history, [column.clone()])))
+        Ambiguity::new(reason, move || Some(keyed(history, [column.clone()])))
     };
     Words::of(history)
         .possible_keys()
@@ -174,7 +164,7 @@ fn words<'a>(history: &'a History, options: &'a Options, report: &Report) -> Vec
         .collect()
 }
 
-fn subject(history: &History, fields: &[&str]) -> Subject {
+fn reason(history: &History, fields: &[&str]) -> Reason {
     let field = fields[0];
     let known = history
         .origin()
@@ -190,7 +180,7 @@ fn subject(history: &History, fields: &[&str]) -> Subject {
         .ignored_column(field)
         .into_iter()
         .find(|it| !it.is_null());
-    let reason = format!(
+    let text = format!(
         "the field {field:?} is unknown, and the verdict depends on whether its values, such as {}, are {}: use --field \
          key={}, or --field ignore={field}, or {ADVICE}",
         quoted(&name(history.values().value(example.unwrap_or_default()))),
@@ -204,8 +194,8 @@ fn subject(history: &History, fields: &[&str]) -> Subject {
     let lines = fields
         .iter()
         .flat_map(|it| field_lines(it, &["key", "ignore"]));
-    Subject {
-        reason,
+    Reason {
+        text,
         lines: lines.collect(),
         detail: Some((POSSIBLE_KEYS, fields.into())),
     }
@@ -286,7 +276,7 @@ struct Agreement {
 
 impl Agreement {
     fn of(history: &History, column: &[ValueId], initial: &Value) -> Self {
-        let kinds: Vec<Kind> = history.functions().iter().map(|f| Kind::of(f)).collect();
+        let kinds = kinds(history);
         let by_key = initial.as_object().into_iter().flat_map(|it| it.values());
         let initial: HashSet<ValueId> = by_key
             .chain([initial])

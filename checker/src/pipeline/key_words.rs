@@ -2,7 +2,7 @@
 
 use hashbrown::{HashMap, HashSet};
 
-use super::ambiguity::{Ambiguity, Subject};
+use super::ambiguity::Ambiguity;
 use super::questions::is_initial;
 use crate::history::mapping::accesses::{self, ReadOrWrite, accesses, written_values};
 use crate::history::mapping::{Kind, is_explained};
@@ -125,12 +125,7 @@ pub(super) fn spellings<'a>(
     history: &'a History,
     options: &'a Options,
     report: &Report,
-) -> Vec<Ambiguity<'a>> {
-    let subject = other_spelling(history, options, report).map(|it| Subject::new(it, Vec::new()));
-    Vec::from_iter(subject.map(Ambiguity::unchecked))
-}
-
-fn other_spelling(history: &History, options: &Options, report: &Report) -> Option<String> {
+) -> Option<Ambiguity<'a>> {
     const ADVICE: &str = "in a mapping, give `key` to each field that has it; `url.path: key` leaves out the parameters of a URL, and \
                           `\"/kv/*/cas\": value` under `outcomes` the text around a key";
     if report.verdict == Verdict::Unknown
@@ -144,16 +139,17 @@ fn other_spelling(history: &History, options: &Options, report: &Report) -> Opti
         format!("{f} has the key {key} ({})", history.place(it.row))
     };
     if let Some([write, read]) = related_keys(history).map(|it| it.map(describe)) {
-        return Some(format!(
-            "{write} and {read}, which may be the same: they share no key; {ADVICE}"
-        ));
+        let text =
+            format!("{write} and {read}, which may be the same: they share no key; {ADVICE}");
+        return Some(Ambiguity::unchecked(text.into()));
     }
     (report.verdict == Verdict::Invalid).then_some(())?;
     let read = read_of_another_key(history).filter(|it| !is_initial(history, options, it.row))?;
-    Some(format!(
+    let text = format!(
         "many reads return values of other keys than their own: {}, which nobody writes; {ADVICE}",
         describe(read)
-    ))
+    );
+    Some(Ambiguity::unchecked(text.into()))
 }
 
 /// An operation whose function shares no key with the reads, and a read. The key of one has all the words of the other's.

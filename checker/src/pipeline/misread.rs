@@ -5,7 +5,7 @@
 
 use serde_json::{Value, json};
 
-use super::ambiguity::Subject;
+use super::ambiguity::Reason;
 use crate::history::{Call, History, NODE_FIELDS, Outcome, Process, Type, ValueId};
 use crate::model::confirmation::{changes, kind};
 use crate::model::{Model, Operation};
@@ -26,7 +26,7 @@ pub(crate) fn has_key_and_answer(model: &Model, history: &History) -> bool {
 }
 
 /// The reason for an unknown verdict if no write has a value.
-pub(super) fn nothing_written(model: &Model, history: &History) -> Option<Subject> {
+pub(super) fn nothing_written(model: &Model, history: &History) -> Option<Reason> {
     let writes = of_functions(model, history, |it| it.argument.has_data());
     if !writes.contains(&true) {
         return None;
@@ -43,11 +43,11 @@ pub(super) fn nothing_written(model: &Model, history: &History) -> Option<Subjec
     }
     let ignored = ignored_fields(history);
     let reason = format!("none of the {count} operations that write has a value{ignored}");
-    (count > 0).then(|| Subject::new(reason, Vec::new()))
+    (count > 0).then(|| reason.into())
 }
 
 /// The reason why a violation may be a mistake of the recording.
-pub(super) fn false_alarm(model: &Model, history: &History, initial: &Value) -> Option<Subject> {
+pub(super) fn false_alarm(model: &Model, history: &History, initial: &Value) -> Option<Reason> {
     let is_ok = |call: &&Call| call.outcome(history) == Outcome::Ok;
     let calls = history.calls().unwrap_or_default();
     let operations = model.operations_of(history);
@@ -59,7 +59,7 @@ pub(super) fn false_alarm(model: &Model, history: &History, initial: &Value) -> 
     };
     find(changed_argument)
         .or_else(|| find(read_with_argument))
-        .map(|reason| Subject::new(reason, Vec::new()))
+        .map(|reason| reason.into())
         .or_else(|| type_mismatch(model, history, initial))
 }
 
@@ -103,7 +103,7 @@ format!(
 }
 
 /// Detects reads and writes that have no JSON type in common.
-fn type_mismatch(model: &Model, history: &History, initial: &Value) -> Option<Subject> {
+fn type_mismatch(model: &Model, history: &History, initial: &Value) -> Option<Reason> {
     let operations = model.operations_of(history);
     let mut written: Vec<(&str, Value)> = Vec::new();
     let mut read: Vec<(&str, Value)> = Vec::new();
@@ -150,7 +150,7 @@ fn type_mismatch(model: &Model, history: &History, initial: &Value) -> Option<Su
             && !history.origin().is_free_form
             && client_rows(history).any(may_answer_elsewhere);
         return is_suspicious.then(|| {
-            Subject::new(
+            Reason::new(
                 format!("no operation has read a value{ignored}"),
                 Vec::new(),
             )
@@ -161,12 +161,12 @@ fn type_mismatch(model: &Model, history: &History, initial: &Value) -> Option<Su
          in which it was written"
     );
     Some(if example.is_i64() && other.is_string() {
-        Subject::new(
+        Reason::new(
             format!("{reason}, or write `numbers: text` in a mapping"),
             vec![numbers_as_text()],
         )
     } else {
-        Subject::new(reason, Vec::new())
+        reason.into()
     })
 }
 

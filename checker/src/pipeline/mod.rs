@@ -46,7 +46,7 @@ use crate::model::link::Custom;
 use crate::model::options::Options;
 use crate::model::survey::{self, Survey};
 use crate::report::{Report, Verdict};
-use ambiguity::{Detector, MAPPING_LINES, Subject, withdraw};
+use ambiguity::{Detector, MAPPING_LINES, withdraw};
 use evidence::Evidence;
 
 /// The readings of each are checked with all before it.
@@ -65,45 +65,13 @@ const DETECTORS: [Detector; 9] = [
 /// Checks a history with its times as recorded.
 fn check(history: &History, options: &Options) -> Report {
     let history = spelling::apply(&options.model, history);
-    let mut report = check_readings(&history, options, &DETECTORS, &check_reading);
+    let mut report = ambiguity::check(&history, options, &DETECTORS, &check_reading);
     initial::add_note(&mut report);
     report
 }
 
-/// Checks a history with a check that knows no model of ours.
-pub(crate) fn check_with(
-    history: &History,
-    options: &Options,
-    check: &dyn Fn(&History, &Options) -> Report,
-) -> Report {
-    check_readings(
-        history,
-        options,
-        &[recording::unchecked, questions::outcomes],
-        check,
-    )
-}
-
-/// Checks all readings within one budget.
-fn check_readings(
-    history: &History,
-    options: &Options,
-    detectors: &[Detector],
-    check: &dyn Fn(&History, &Options) -> Report,
-) -> Report {
-    let started = Instant::now();
-    ambiguity::check(history, options, detectors, true, &|history, explain| {
-        let options = options.remaining_since(started);
-        check(
-            history,
-            &if explain {
-                options
-            } else {
-                options.without_proof()
-            },
-        )
-    })
-}
+/// The detectors that need no model of ours.
+pub(crate) const WITHOUT_A_MODEL: [Detector; 2] = [recording::unchecked, questions::outcomes];
 
 /// Checks one reading of a history.
 fn check_reading(history: &History, options: &Options) -> Report {
@@ -129,13 +97,8 @@ fn check_built_in(history: &History, options: &Options) -> Report {
     if let Err(reason) = model.accepts_initial(&options.initial) {
         return Report::unknown(model.name, reason);
     }
-    if let Some(f) = history
-        .origin()
-        .stated
-        .answers
-        .keys()
-        .find(|f| model.operation(f).is_none())
-    {
+    let mut answering = history.origin().stated.answers.keys();
+    if let Some(f) = answering.find(|f| model.operation(f).is_none()) {
         let reason = format!(
             "the mapping has `answers` for {f:?}, which is no operation of the model {model}: use the model's name for it"
         );
@@ -174,11 +137,7 @@ fn check_custom(history: &History, options: &Options) -> Report {
         by_key: options.by_key && !model.spans_keys,
         ..options.clone()
     };
-    let report = if history.is_without_real_time() {
-        check_without_real_time(&history, options.clone())
-    } else {
-        (model.check)(&history, &options)
-    };
+    let report = check_model(&history, &options);
     let mut report = report.unwrap_or_else(|reason| Report::unknown(model.name, reason));
 
     if history.extent == Extent::Whole {
@@ -237,7 +196,7 @@ fn check_completed(history: &History, unknown_argument: Option<u32>, options: &O
             let index = history.index(row as usize);
             let reason =
                 format!("op {index} may have written any value: it has no argument and no answer");
-            return withdraw(report, Subject::new(reason, Vec::new()));
+            return withdraw(report, reason.into());
         }
     }
     if history.extent != Extent::Whole {
@@ -255,11 +214,7 @@ fn check_completed(history: &History, unknown_argument: Option<u32>, options: &O
 /// Checks a history. The verdict is unknown if any of it is not understood.
 fn check_strictly(history: &History, options: &Options) -> Report {
     let model = options.model;
-    let report = if history.is_without_real_time() {
-        check_without_real_time(history, options.clone())
-    } else {
-        (model.check)(history, options)
-    };
+    let report = check_model(history, options);
     let is_checked = report.is_ok();
     let mut report = report.unwrap_or_else(|reason| Report::unknown(model.name, reason));
     let may_be_foreign = !is_checked || may_not_understand(&model, history);
@@ -274,7 +229,7 @@ fn check_strictly(history: &History, options: &Options) -> Report {
         is_invalid.then(|| misread::false_alarm(&model, history, &options.initial))?
     });
     match misread {
-        Some(subject) => withdraw(report, subject),
+        Some(reason) => withdraw(report, reason),
         None => report,
     }
 }
@@ -293,8 +248,12 @@ fn may_not_understand(model: &Model, history: &History) -> bool {
     })
 }
 
-/// Checks a history of which only the order within each process is known.
-fn check_without_real_time(history: &History, mut options: Options) -> Result<Report, String> {
+/// Runs the model's check, at a weaker level if only the order within each process is known.
+fn check_model(history: &History, options: &Options) -> Result<Report, String> {
+    if !history.is_without_real_time() {
+        return (options.model.check)(history, options);
+    }
+    let mut options = options.clone();
     let (model, why) = (options.model, history.why_without_real_time());
     if model.needs_real_time && !model.has_levels() {
         let reason = format!("this model needs to know which operations overlapped, and {why}");

@@ -36,7 +36,7 @@ use std::time::{Duration, Instant};
 
 use hashbrown::HashMap;
 
-use super::ambiguity::{self, Ambiguity, Subject};
+use super::ambiguity::{self, Ambiguity, Reason};
 use crate::history::{Call, History, Outcome};
 use crate::model::options::{Options, Uncertainty};
 use crate::report::{Report, Verdict};
@@ -52,29 +52,28 @@ pub(crate) fn check(history: &History, options: &Options) -> Report {
     if widened.verdict != Verdict::Valid || !uses_real_time(options) {
         return widened;
     }
-    let subject = |why: &str| {
-        let reason = format!(
-            "no violation found, but clock uncertainty may hide one: {why}; {}",
-            uncertainty.advice
-        );
-        Subject::new(reason, Vec::new())
+    let reason = |why: &str| {
+        let advice = uncertainty.advice;
+        Reason::from(format!(
+            "no violation found, but clock uncertainty may hide one: {why}; {advice}"
+        ))
     };
     let narrowed = match narrow(history, options, uncertainty) {
         Ok(narrowed) => Cell::new(Some(narrowed)),
-        Err(why) => return ambiguity::withdraw(widened, subject(&why)),
+        Err(why) => return ambiguity::withdraw(widened, reason(&why)),
     };
     let largest = Duration::from_nanos(uncertainty.by_second_ns.iter().copied().max().unwrap_or(0));
     let found = Ambiguity {
-        subject: Box::new(|objection| {
+        narrow: Some(Box::new(|objection| {
             let verdict = match (objection.other.verdict, &objection.other.reason) {
                 (Verdict::Unknown, Some(reason)) => format!("undecided ({reason})"),
                 _ => "inconsistent".to_owned(),
             };
-            subject(&format!(
+            reason(&format!(
                 "with each interval narrowed by up to {largest:.1?}, the history is {verdict}"
             ))
-        }),
-        ..Ambiguity::new(Subject::default(), || narrowed.take())
+        })),
+        ..Ambiguity::new(Reason::default(), || narrowed.take())
     };
     ambiguity::settle(history, widened, [found], &|other, _| {
         super::check(other, &options.without_proof().remaining_since(started))

@@ -10,11 +10,11 @@ use std::rc::Rc;
 use hashbrown::{HashMap, HashSet};
 use serde_json::{Value, json};
 
-use super::ambiguity::{Ambiguity, Objection, Proof, Subject, is_decided};
+use super::ambiguity::{Ambiguity, Objection, Proof, Reason, is_decided};
 use super::conventions;
 use super::recording::field_with;
 use crate::history::ambiguity::{ADVICE, Outcomes, Question, quoted};
-use crate::history::mapping::{Kind, odd_answers, odd_answers_besides, odd_conditions};
+use crate::history::mapping::{Kind, accesses, odd_answers, odd_answers_besides, odd_conditions};
 use crate::history::{History, Type, ValueId, name};
 use crate::model::Model;
 use crate::model::options::Options;
@@ -34,12 +34,12 @@ pub(super) fn outcomes<'a>(
     history: &'a History,
     options: &'a Options,
     report: &Report,
-) -> Vec<Ambiguity<'a>> {
-    Vec::from_iter(match report.verdict {
+) -> Option<Ambiguity<'a>> {
+    match report.verdict {
         Verdict::Valid => strictest(history, &options.model),
         Verdict::Invalid => most_lenient(history, options, report),
         Verdict::Unknown => None,
-    })
+    }
 }
 
 /// The odd values that a `cas` expects, such as `(nil)`, which may stand for no value.
@@ -47,9 +47,9 @@ pub(super) fn placeholders<'a>(
     history: &'a History,
     options: &'a Options,
     report: &Report,
-) -> Vec<Ambiguity<'a>> {
+) -> Option<Ambiguity<'a>> {
     if report.verdict == Verdict::Unknown || !history.origin().is_free_form {
-        return Vec::new();
+        return None;
     }
     let pair = |row: usize| {
         history
@@ -59,9 +59,7 @@ pub(super) fn placeholders<'a>(
     };
     let mut rows = odd_conditions(history);
     rows.retain(|row| !is_initial_value(&pair(*row)[0], options));
-    let Some(&first) = rows.first() else {
-        return Vec::new();
-    };
+    let first = *rows.first()?;
     let value = name(pair(first)[0].take());
     let field = field_with(history, "old").unwrap_or("value");
     let reason = format!(
@@ -71,25 +69,23 @@ pub(super) fn placeholders<'a>(
         history.place(first)
     );
     let lines = ["empty", "ok"].map(|it| json!({"outcomes": {field: {&value: it}}}));
-    vec![Ambiguity::new(
-        Subject::new(reason, lines.into()),
-        move || {
-            let mut other = history.clone();
-            for call in history.calls().unwrap_or_default().iter() {
-                let row = call.invoke as usize;
-                if rows.binary_search(&row).is_ok() {
-                    let argument = other.values_mut().intern(&json!([null, pair(row)[1]]));
-                    let echo = call
-                        .completion()
-                        .filter(|end| history.row(*end).value == history.row(row).value);
-                    for row in echo.into_iter().chain([row]) {
-                        other.set_value(row, argument);
-                    }
+    let read = move || {
+        let mut other = history.clone();
+        for call in history.calls().unwrap_or_default().iter() {
+            let row = call.invoke as usize;
+            if rows.binary_search(&row).is_ok() {
+                let argument = other.values_mut().intern(&json!([null, pair(row)[1]]));
+                let echo = call
+                    .completion()
+                    .filter(|end| history.row(*end).value == history.row(row).value);
+                for row in echo.into_iter().chain([row]) {
+                    other.set_value(row, argument);
                 }
             }
-            Some(other)
-        },
-    )]
+        }
+        Some(other)
+    };
+    Some(Ambiguity::new(Reason::new(reason, lines.into()), read))
 }
 
 /// Adds the open questions to a report that has no verdict for another reason, which they may have caused.
@@ -134,30 +130,20 @@ fn strictest<'a>(history: &'a History, model: &'a Model) -> Option<Ambiguity<'a>
     }
     let readings = 1_usize << bits.len().min(31);
     if readings > (SPARE_OPS / history.len()).max(2) {
-        return Some(Ambiguity::unchecked(subject(history, &open, false)));
+        return Some(Ambiguity::unchecked(reason(history, &open, false)));
     }
-    let read = Rc::new(move |reading: usize, open: &[Open]| {
+    let read = move |reading: usize, open: &[Open]| {
         let succeeded = |question: &Question| match bits.get(&(&*question.field, &*question.value))
         {
             Some(bit) if has_both(question) => reading >> bit & 1 == 1,
             _ => question.outcomes.intersects(Outcomes::OK),
         };
         strict(history, model, open, &succeeded)
-    });
-    let (read_some, all) = (read.clone(), move || {
-        history.open_rows().collect::<Vec<_>>()
-    });
+    };
     Some(Ambiguity {
-        subject: Box::new(move |objection| {
-            let decisive = decisive(history, &all(), objection, &|it| {
-                read_some(objection.reading, it)
-            });
-            subject(history, &decisive, is_decided(objection.other))
-        }),
         readings,
-        read: Box::new(move |reading| read(reading, &open)),
         counts: |other| other.missing_evidence().is_none(),
-        proof: Proof::Own(None),
+        ..of_outcomes(history, None, read)
     })
 }
 
@@ -173,15 +159,8 @@ fn most_lenient<'a>(
     let mut odd = odd_answers_besides(history, &is_unclear);
     // The initial value may stand for "no value", which a key has again after a delete.
     let deleted = std::cell::LazyCell::new(|| {
-        let deletes: Vec<bool> = history
-            .functions()
-            .iter()
-            .map(|f| Kind::of(f) == Kind::Delete)
-            .collect();
-        (0..history.len())
-            .filter(|row| deletes[history.function_of(*row)])
-            .map(|row| history.key_column()[row])
-            .collect::<HashSet<_>>()
+        let deletes = accesses::writes(history).filter(|it| it.kind == Kind::Delete);
+        deletes.map(|it| it.key).collect::<HashSet<_>>()
     });
     let is_explained = |row: usize| {
         is_initial(history, options, row)
@@ -195,37 +174,42 @@ fn most_lenient<'a>(
     if odd.is_empty() && history.open_rows().len() == 0 {
         return None;
     }
-    let unwritten: Rc<HashSet<usize>> = Rc::new(odd.iter().map(|it| it.0).collect());
-    let odd = Rc::new(odd);
-    let (own_odd, own_unwritten) = (odd.clone(), unwritten.clone());
+    let unwritten: HashSet<usize> = odd.iter().map(|it| it.0).collect();
     Some(Ambiguity {
-        subject: Box::new(move |objection| {
-            let open = completed(history, &own_odd);
-            let decisive = decisive(history, &open, objection, &|it| {
-                lenient(history, it, &own_unwritten)
-            });
+        proof: Proof::Other(None),
+        ..of_outcomes(history, Some(odd), move |_, open| {
+            lenient(history, open, &unwritten)
+        })
+    })
+}
+
+/// `read` gives some operations their outcomes in a reading. With `odd` answers, those that are taken as unknown are left out.
+fn of_outcomes<'a>(
+    history: &'a History,
+    odd: Option<Vec<(usize, Question)>>,
+    read: impl Fn(usize, &[Open]) -> Option<History> + 'a,
+) -> Ambiguity<'a> {
+    fn open<'b>(history: &'b History, odd: Option<&'b [(usize, Question)]>) -> Vec<Open<'b>> {
+        let all = odd.into_iter().flatten().map(|it| (it.0, &it.1));
+        let is_left = |it: &Open| odd.is_none() || history.row(it.0).type_ != Type::Info;
+        all.chain(history.open_rows()).filter(is_left).collect()
+    }
+    let shared = Rc::new((odd, read));
+    let for_reason = Rc::clone(&shared);
+    Ambiguity {
+        narrow: Some(Box::new(move |objection| {
+            let (odd, read) = &*for_reason;
+            let decisive = decisive(history, &open(history, odd.as_deref()), objection, read);
             let other = objection.other;
-            subject(
+            reason(
                 history,
                 &decisive,
                 is_decided(other) || other.missing_evidence().is_some(),
             )
-        }),
-        readings: 1,
-        read: Box::new(move |_| lenient(history, &completed(history, &odd), &unwritten)),
-        counts: |_| true,
-        proof: Proof::Other(None),
-    })
-}
-
-/// The odd answers and the open outcomes, but for those that are taken as unknown already.
-fn completed<'a>(history: &'a History, odd: &'a [(usize, Question)]) -> Vec<Open<'a>> {
-    let open = odd
-        .iter()
-        .map(|it| (it.0, &it.1))
-        .chain(history.open_rows());
-    open.filter(|it| history.row(it.0).type_ != Type::Info)
-        .collect()
+        })),
+        read: Box::new(move |reading| shared.1(reading, &open(history, shared.0.as_deref()))),
+        ..Ambiguity::new(Reason::default(), || None)
+    }
 }
 
 pub(super) fn is_initial(history: &History, options: &Options, row: usize) -> bool {
@@ -316,15 +300,11 @@ fn strict(
 /// already. The rows in `unwritten` have answers that nobody wrote.
 fn lenient(history: &History, open: &[Open], unwritten: &HashSet<usize>) -> Option<History> {
     let invocations = invocations(history);
-    let is_read: Vec<bool> = history
-        .functions()
-        .iter()
-        .map(|f| Kind::of(f) == Kind::Read)
-        .collect();
+    let kinds = accesses::kinds(history);
     let mut reading = None;
     for &(row, question) in open {
         let op = history.row(row);
-        let found_nothing = is_read[history.function_of(row)]
+        let found_nothing = kinds[history.function_of(row)] == Kind::Read
             && question.outcomes == Outcomes::OK | Outcomes::ABSENT
             && (op.value.is_null() || unwritten.contains(&row));
         let is_lenient = if found_nothing {
@@ -352,7 +332,7 @@ fn decisive<'a>(
     history: &History,
     open: &[Open<'a>],
     objection: &Objection,
-    read: &dyn Fn(&[Open]) -> Option<History>,
+    read: &dyn Fn(usize, &[Open]) -> Option<History>,
 ) -> Vec<Open<'a>> {
     let violation = if objection.own.verdict == Verdict::Invalid {
         objection.own
@@ -384,7 +364,7 @@ fn decisive<'a>(
     }
     let alone: Vec<Open> = groups
         .into_iter()
-        .filter(|it| read(it).is_some_and(|other| (objection.changes)(&other)))
+        .filter(|it| read(objection.reading, it).is_some_and(|other| (objection.changes)(&other)))
         .flatten()
         .copied()
         .collect();
@@ -392,11 +372,11 @@ fn decisive<'a>(
 }
 
 /// `is_certain` is false if the other reading has no verdict.
-fn subject(history: &History, open: &[Open], is_certain: bool) -> Subject {
+fn reason(history: &History, open: &[Open], is_certain: bool) -> Reason {
     let (list, stored, lines) = list(history, open);
     let verb = if is_certain { "depends" } else { "may depend" };
-    Subject {
-        reason: format!("the verdict {verb} on the meaning of {list}; {ADVICE}"),
+    Reason {
+        text: format!("the verdict {verb} on the meaning of {list}; {ADVICE}"),
         lines,
         detail: Some((QUESTIONS, stored)),
     }

@@ -1,4 +1,4 @@
-//! Detectors for the [subjects](Open) that a reader has left open: the order and the times of ops, their clients, and what was
+//! Detectors for the [subjects](Subject) that a reader has left open: the order and the times of ops, their clients, and what was
 //! not read at all.
 
 use std::borrow::Cow;
@@ -6,94 +6,99 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::ambiguity::{Ambiguity, Proof, SUGGESTED_INITIAL, Subject};
+use super::ambiguity::{Ambiguity, Proof, Reason, SUGGESTED_INITIAL};
 use super::misread::has_key_and_answer;
-use crate::history::{History, Process, Subject as Open, Type, ValueId, order};
+use crate::history::{History, Process, Subject, Type, ValueId, order};
 use crate::model::custom::Call;
 use crate::model::link::Custom;
 use crate::model::options::{Level, Options};
 use crate::models::lock;
 use crate::report::{Report, Verdict};
 
+const UNCHECKED_CONDITIONS: &str =
+    "no violation was found, but the conditions of some writes were not checked";
+const UNKNOWN_CLIENTS: &str = "the verdict depends on the order within each client, but the file names no clients that have one \
+                               operation at a time: use --field process=NAME";
+
 /// The subjects whose other readings cannot be checked, as far as they bear on this verdict.
 pub(super) fn unchecked<'a>(
     history: &'a History,
     options: &'a Options,
     report: &Report,
-) -> Vec<Ambiguity<'a>> {
-    let (is_valid, is_invalid) = (
-        report.verdict == Verdict::Valid,
-        report.verdict == Verdict::Invalid,
-    );
+) -> Option<Ambiguity<'a>> {
+    let is_valid = report.verdict == Verdict::Valid;
+    let is_invalid = report.verdict == Verdict::Invalid;
     let hint = &report.details[SUGGESTED_INITIAL];
     let initial = &hint["value"];
-    let subject = |open: &Open| {
-        let (reason, lines) = match open {
-            Open::Unread(what, lines) => (
-                format!("{what} is not understood, and may change the verdict: remove it if it does not matter"),
+    let reason = |subject: &Subject| {
+        Some(match subject {
+            Subject::Unread(what, lines) => Reason::new(
+                format!(
+                    "{what} is not understood, and may change the verdict: remove it if it does not matter"
+                ),
                 lines.clone(),
             ),
-            Open::Lost(field) if is_invalid && !has_key_and_answer(&options.model, history) => (
-                format!(
+            Subject::Lost(field) if is_invalid && !has_key_and_answer(&options.model, history) => {
+                Reason::from(format!(
                     "the original's field {field:?}, which this copy lacks, may have the keys or the answers: name it in a \
-                     mapping, if only as `ignore`, and convert the original again"
-                ),
-                Vec::new(),
-            ),
-            Open::Zeros if is_invalid && (*initial == 0 || *initial == "") && hint["verdict"] != "invalid" => (
-                format!("the first reads return {initial}, which may stand for no value: use --initial '{initial}'"),
-                vec![json!({"initial": initial})],
-            ),
-            Open::Conditions if is_valid => (
-                "no violation was found, but the conditions of some writes were not checked".into(),
-                Vec::new(),
-            ),
-            Open::Clocks if is_valid && uses_order(options) => (two_clocks(history), Vec::new()),
-            Open::Clients if depends_on_clients(history, options, report.verdict) => (
-                "the verdict depends on the order within each client, but the file names no clients that have one operation at \
-                 a time: use --field process=NAME".into(),
-                Vec::new(),
-            ),
+                 mapping, if only as `ignore`, and convert the original again"
+                ))
+            }
+            Subject::Zeros
+                if is_invalid
+                    && (*initial == 0 || *initial == "")
+                    && hint["verdict"] != "invalid" =>
+            {
+                Reason::new(
+                    format!(
+                        "the first reads return {initial}, which may stand for no value: use --initial '{initial}'"
+                    ),
+                    vec![json!({"initial": initial})],
+                )
+            }
+            Subject::Conditions if is_valid => UNCHECKED_CONDITIONS.to_owned().into(),
+            Subject::Clocks if is_valid && uses_order(options) => two_clocks(history).into(),
+            Subject::Clients if depends_on_clients(history, options, report.verdict) => {
+                UNKNOWN_CLIENTS.to_owned().into()
+            }
             _ => return None,
-        };
-        Some(Subject::new(reason, lines))
+        })
     };
-    let mut subjects = history.ambiguities().iter().filter_map(subject);
-    let Some(mut first) = subjects.next() else {
-        return Vec::new();
-    };
-    for other in subjects {
-        first.reason = format!("{}; also, {}", first.reason, other.reason);
-        first.lines.extend(other.lines);
-    }
-    vec![Ambiguity::unchecked(first)]
+    let reasons = history.ambiguities().iter().filter_map(reason);
+    let all = reasons.reduce(|one, other| {
+        Reason::new(
+            format!("{}; also, {}", one.text, other.text),
+            [one.lines, other.lines].concat(),
+        )
+    });
+    all.map(Ambiguity::unchecked)
 }
 
 pub(super) fn order<'a>(
     history: &'a History,
     _: &'a Options,
     report: &Report,
-) -> Vec<Ambiguity<'a>> {
-    if !history.is_open(&Open::Order) || report.verdict == Verdict::Unknown {
-        return Vec::new();
+) -> Option<Ambiguity<'a>> {
+    if !history.is_open(&Subject::Order) || report.verdict == Verdict::Unknown {
+        return None;
     }
     let reason = format!(
         "the history is {} in the order of the file, but not in the order of its times: if all clients share a clock, use \
          --field time=NAME; otherwise use --field ignore=NAME",
         report.verdict.name()
     );
-    vec![Ambiguity::new(Subject::new(reason, Vec::new()), || {
+    Some(Ambiguity::new(reason.into(), || {
         let mut sorted = history.clone();
         order::sort_by_time(&mut sorted, false);
         Some(sorted)
-    })]
+    }))
 }
 
 pub(super) fn rounding<'a>(
     history: &'a History,
     options: &'a Options,
     report: &Report,
-) -> Vec<Ambiguity<'a>> {
+) -> Option<Ambiguity<'a>> {
     let (of_times_ns, of_durations_ns) = history.rounding_ns();
     let slack_ns = of_times_ns + of_durations_ns;
     if slack_ns == 0
@@ -101,7 +106,7 @@ pub(super) fn rounding<'a>(
         || !uses_order(options)
         || history.is_without_real_time()
     {
-        return Vec::new();
+        return None;
     }
     // The next operation of a client limits an end only if its start is exact.
     let separates = of_times_ns > 0;
@@ -127,30 +132,33 @@ pub(super) fn rounding<'a>(
     let note = format!(
         "the times may have been rounded, so the proof allows each operation {slack:?} more"
     );
-    vec![Ambiguity {
+    Some(Ambiguity {
         readings: usize::from(!(separates && needs_its_processes(history, options))),
         proof: Proof::Other(Some(note)),
-        ..Ambiguity::new(Subject::new(reason, Vec::new()), read)
-    }]
+        ..Ambiguity::new(reason.into(), read)
+    })
 }
 
 pub(super) fn ties<'a>(
     history: &'a History,
     options: &'a Options,
     report: &Report,
-) -> Vec<Ambiguity<'a>> {
-    if !history.is_open(&Open::Ties) || report.verdict != Verdict::Invalid || !uses_order(options) {
-        return Vec::new();
+) -> Option<Ambiguity<'a>> {
+    if !history.is_open(&Subject::Ties)
+        || report.verdict != Verdict::Invalid
+        || !uses_order(options)
+    {
+        return None;
     }
     let reason = "the verdict depends on the order of some ops, but they have the same time: record times with a finer clock";
     let note =
         "where ops of several clients have the same time, the proof lets their operations overlap";
     let read = || order::with_all_overlaps(&with_owners(history, options));
-    vec![Ambiguity {
+    Some(Ambiguity {
         readings: usize::from(!(needs_its_processes(history, options) && read().is_some())),
         proof: Proof::Other(Some(note.to_owned())),
-        ..Ambiguity::new(Subject::new(reason, Vec::new()), read)
-    }]
+        ..Ambiguity::new(reason.to_owned().into(), read)
+    })
 }
 
 /// True if new processes may be a violation of their own, as they can for a user's model.

@@ -3,11 +3,11 @@
 use hashbrown::{HashMap, HashSet};
 use serde_json::Value;
 
-use super::ambiguity::{Ambiguity, Subject};
+use super::ambiguity::{Ambiguity, Reason, is_decided};
 use super::key_field::POSSIBLE_KEYS;
 use super::questions::{QUESTIONS, is_initial};
 use crate::history::ambiguity::{ADVICE, field_lines, quoted};
-use crate::history::mapping::accesses::{self, ReadOrWrite, accesses, written_value};
+use crate::history::mapping::accesses::{self, ReadOrWrite, accesses, kinds, written_value};
 use crate::history::mapping::{Kind, is_explained};
 use crate::history::operation::abridged;
 use crate::history::{History, Process, Type, ValueId, name};
@@ -22,7 +22,7 @@ pub(super) fn fields<'a>(
     history: &'a History,
     options: &'a Options,
     report: &Report,
-) -> Vec<Ambiguity<'a>> {
+) -> Option<Ambiguity<'a>> {
     let model = &options.model;
     let verdict = report.verdict;
     // Values in an unknown field also look like outcomes or keys, and this is the better explanation.
@@ -33,9 +33,9 @@ pub(super) fn fields<'a>(
         || !history.origin().is_free_form
         || history.ignored_fields().next().is_none()
     {
-        return Vec::new();
+        return None;
     }
-    let kinds: Vec<Kind> = history.functions().iter().map(|f| Kind::of(f)).collect();
+    let kinds = kinds(history);
     let is_read = |row: &usize| kinds[history.function_of(*row)] == Kind::Read;
     let rows = |type_| {
         (0..history.len()).filter(move |&row| {
@@ -49,12 +49,11 @@ pub(super) fn fields<'a>(
     let is_zero = |value: ValueId| history.values().is_zero(value);
     let has_answers = reads().any(|row| !is_zero(recorded[row]));
     let operations = model.operations_of(history);
-    let ambiguity = |field: &str| {
+    // For a suspect field: the reason, and the answers that the reads would have, if that can be checked.
+    let suspicion = |field: &str| {
         let column = history.ignored_column(field);
         let cell = |row: usize| column[row];
-        let unchecked = |row: usize, what| {
-            Ambiguity::unchecked(subject(history, field, (row, cell(row)), what))
-        };
+        let reason = |row: usize, what| reason(history, field, (row, cell(row)), what);
         let Some(first) = reads().find(|&row| !is_zero(cell(row))) else {
             let lacks_argument = |row: &usize| {
                 let function = history.function_of(*row);
@@ -68,7 +67,7 @@ pub(super) fn fields<'a>(
             let row = writes()
                 .filter(lacks_argument)
                 .find(|&row| !cell(row).is_null())?;
-            return Some(unchecked(row, "the arguments"));
+            return Some((reason(row, "the arguments"), None));
         };
         // Writes may have an acknowledgement in it.
         let mut of_writes = writes().map(cell).filter(|it| !is_zero(*it));
@@ -94,7 +93,7 @@ pub(super) fn fields<'a>(
             let varies = column.iter().any(|it| *it != column[0]);
             let is_suspect =
                 lacks_values || (varies && has_values) || (is_for_reads && may_be_derived);
-            return is_suspect.then(|| unchecked(first, "the answers"));
+            return is_suspect.then(|| (reason(first, "the answers"), None));
         }
         // Real answers mostly agree with what the test expected.
         let agreeing = reads().filter(|&row| cell(row) == recorded[row]).count();
@@ -103,18 +102,32 @@ pub(super) fn fields<'a>(
             .find(|&row| cell(row) != recorded[row])
             .filter(|_| is_suspect)?;
         let answers: Vec<(usize, ValueId)> = reads().map(|row| (row, cell(row))).collect();
-        Some(Ambiguity {
-            readings: usize::from(verdict != Verdict::Unknown),
-            read: Box::new(move |_| {
-                let mut other = history.clone();
-                answers.iter().for_each(|it| other.set_value(it.0, it.1));
-                Some(other)
-            }),
-            ..unchecked(differing, "the answers")
-        })
+        Some((
+            reason(differing, "the answers"),
+            is_decided(report).then_some(answers),
+        ))
     };
     let fields = history.ignored_fields().filter(|it| !is_explained(it));
-    fields.filter_map(ambiguity).collect()
+    let (mut reasons, mut readings) = (Vec::new(), Vec::new());
+    for (reason, answers) in fields.filter_map(suspicion) {
+        let Some(answers) = answers else {
+            return Some(Ambiguity::unchecked(reason));
+        };
+        reasons.push(reason);
+        readings.push(answers);
+    }
+    (!readings.is_empty()).then(|| Ambiguity {
+        narrow: Some(Box::new(move |it| reasons.swap_remove(it.reading))),
+        readings: readings.len(),
+        read: Box::new(move |reading| {
+            let mut other = history.clone();
+            for &(row, answer) in &readings[reading] {
+                other.set_value(row, answer);
+            }
+            Some(other)
+        }),
+        ..Ambiguity::new(Reason::default(), || None)
+    })
 }
 
 /// Reads and writes that seem to spell their values differently.
@@ -122,13 +135,7 @@ pub(super) fn spellings<'a>(
     history: &'a History,
     options: &'a Options,
     report: &Report,
-) -> Vec<Ambiguity<'a>> {
-    let subject =
-        unrelated_answers(history, options, report).map(|it| Subject::new(it, Vec::new()));
-    Vec::from_iter(subject.map(Ambiguity::unchecked))
-}
-
-fn unrelated_answers(history: &History, options: &Options, report: &Report) -> Option<String> {
+) -> Option<Ambiguity<'a>> {
     let origin = history.origin();
     let appends = history.functions().iter().any(|f| f.ends_with("append"));
     if report.verdict != Verdict::Invalid
@@ -143,10 +150,11 @@ fn unrelated_answers(history: &History, options: &Options, report: &Report) -> O
             let op = history.op(row);
             format!("{} {} ({})", op.f, abridged(&op.value), history.place(row))
         });
-        return Some(format!(
+        let text = format!(
             "{part} has a value that nobody wrote, but that is a part of {whole}; a mapping names a part of a field as in \
              `args.0: input`"
-        ));
+        );
+        return Some(Ambiguity::unchecked(text.into()));
     }
     let (mut written, mut reads) = (HashSet::new(), Vec::new());
     let text = |value| name(history.values().value(value));
@@ -169,13 +177,14 @@ fn unrelated_answers(history: &History, options: &Options, report: &Report) -> O
         .iter()
         .min_by_key(|it| it.1.is_null())
         .filter(|_| reads.len() >= READS_MIN)?;
-    Some(format!(
+    let text = format!(
         "none of {} reads has returned a written value, but for example {} ({}); a mapping names the field with the answers as \
          `output`, and a text around them as in `\"Some(*)\": value`",
         reads.len(),
         history.values().json(answer),
         history.place(row)
-    ))
+    );
+    Some(Ambiguity::unchecked(text.into()))
 }
 
 /// A read or a `cas` that returns or expects what was only written within a list or an object, and that write.
@@ -214,12 +223,12 @@ fn part_of_an_argument(history: &History) -> Option<[usize; 2]> {
     })
 }
 
-fn subject(history: &History, field: &str, (row, value): (usize, ValueId), what: &str) -> Subject {
+fn reason(history: &History, field: &str, (row, value): (usize, ValueId), what: &str) -> Reason {
     let value = quoted(&name(history.values().value(value)));
-    let reason = format!(
+    let text = format!(
         "the field {field:?} is unknown, and the verdict depends on whether it has {what}, such as \
          {value} ({}); {ADVICE}",
         history.place(row)
     );
-    Subject::new(reason, field_lines(field, &["input", "output", "ignore"]))
+    Reason::new(text, field_lines(field, &["input", "output", "ignore"]))
 }

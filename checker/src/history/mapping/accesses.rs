@@ -24,8 +24,13 @@ impl ReadOrWrite {
     }
 }
 
+/// By function.
+pub(crate) fn kinds(history: &History) -> Vec<Kind> {
+    history.functions().iter().map(|f| Kind::of(f)).collect()
+}
+
 pub(crate) fn accesses(history: &History) -> impl Iterator<Item = ReadOrWrite> {
-    let kinds: Vec<Kind> = history.functions().iter().map(|f| Kind::of(f)).collect();
+    let kinds = kinds(history);
     let tags = history.tag_column().iter().enumerate();
     tags.filter_map(move |(row, tag)| {
         let kind = kinds[usize::from(tag >> 2)];

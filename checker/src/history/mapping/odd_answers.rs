@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use hashbrown::{HashMap, HashSet};
 use serde_json::Value;
 
-use super::accesses::{writes, written_value, written_values};
+use super::accesses::{kinds, writes, written_value, written_values};
 use super::cell::Cell;
 use super::names::{Kind, Word, is_one_of};
 use crate::history::ambiguity::{Outcomes, Question};
@@ -33,7 +33,7 @@ pub(crate) fn odd_answers_besides(
     if !origin.is_free_form || !(unclear.contains(&true) || may_have_any(history)) {
         return Vec::new();
     }
-    let kinds: Vec<Kind> = history.functions().iter().map(|f| Kind::of(f)).collect();
+    let kinds = kinds(history);
     let kind = |entry: &Entry| kinds[history.function_of(entry.invoked as usize)];
     let entries = entries(history).unwrap_or_default();
     let mut written = HashSet::new();
@@ -172,7 +172,7 @@ fn sentinels(
 fn may_have_any(history: &History) -> bool {
     let mut is_argument = vec![false; history.values().len()];
     let (mut numbers, mut largest) = (HashSet::new(), [0, 0]);
-    let kinds: Vec<Kind> = history.functions().iter().map(|f| Kind::of(f)).collect();
+    let kinds = kinds(history);
     let ops = history.tag_column().iter().zip(history.value_column());
     for (tag, &value) in ops.filter(|it| !it.1.is_null()) {
         let is_of_read = kinds[usize::from(tag >> 2)] == Kind::Read;
