@@ -166,16 +166,20 @@ fn words<'a>(history: &'a History, options: &Options) -> Vec<Ambiguity<'a>> {
 
 fn reason(history: &History, fields: &[&str]) -> Reason {
     let field = fields[0];
-    let known = history
+    let named = history
         .origin()
         .fields
         .iter()
         .filter(|it| it.1 == Some("key"));
-    let parts: Vec<&str> = fields
+    let mut parts: Vec<&str> = fields
         .iter()
         .copied()
-        .chain(known.map(|it| it.0.as_str()))
+        .chain(named.map(|it| &*it.0))
         .collect();
+    // Jepsen's ops and copies have no list of their fields.
+    if parts.len() == fields.len() && history.key_column().iter().any(|key| !key.is_null()) {
+        parts.push("key");
+    }
     let example = history
         .ignored_column(field)
         .into_iter()
