@@ -131,9 +131,10 @@ fn fill_in_counters(model: &Model, history: &mut Cow<History>, operations: &[Opt
     else {
         return;
     };
-    let recorded = history.clone();
+    let mut filled = History::clone(history);
+    filled.set_derived_from(history);
+    *history = Cow::Owned(filled);
     let history = history.to_mut();
-    history.set_derived_from(&recorded);
     let zero = history.values_mut().integer(0);
     let mut changed = HashSet::new();
     for row in 0..=last {

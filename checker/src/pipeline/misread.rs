@@ -6,9 +6,10 @@
 use serde_json::{Value, json};
 
 use super::ambiguity::Reason;
+use super::booleans::answer_lines;
 use crate::history::{Call, History, NODE_FIELDS, Outcome, Process, Type, ValueId};
 use crate::model::confirmation::{changes, kind};
-use crate::model::{Model, Operation};
+use crate::model::{Answers, Model, Operation};
 
 /// True if an operation has read a value from a key. Otherwise the real keys or answers may be in
 /// an unknown field.
@@ -51,7 +52,7 @@ pub(super) fn false_alarm(model: &Model, history: &History, initial: &Value) -> 
     let is_ok = |call: &&Call| call.outcome(history) == Outcome::Ok;
     let calls = history.calls().unwrap_or_default();
     let operations = model.operations_of(history);
-    let find = |sign: fn(&History, &Operation, Call) -> Option<String>| {
+    let find = |sign: fn(&History, &Operation, Call) -> Option<Reason>| {
         calls.iter().filter(is_ok).find_map(|&call| {
             let operation = operations[history.function_of(call.invoke as usize)]?;
             sign(history, operation, call)
@@ -59,13 +60,12 @@ pub(super) fn false_alarm(model: &Model, history: &History, initial: &Value) -> 
     };
     find(changed_argument)
         .or_else(|| find(read_with_argument))
-        .map(|reason| reason.into())
         .or_else(|| type_mismatch(model, history, initial))
 }
 
 /// Detects a completion that changes its argument, or supplies one that the invocation should have
 /// had.
-fn changed_argument(history: &History, operation: &Operation, call: Call) -> Option<String> {
+fn changed_argument(history: &History, operation: &Operation, call: Call) -> Option<Reason> {
     let rows = [call.invoke as usize, call.complete as usize];
     let [argument, answer] = rows.map(|row| history.value_column()[row]);
     if !operation.argument.has_data() || operation.argument.has_steps() || argument == answer {
@@ -75,31 +75,34 @@ fn changed_argument(history: &History, operation: &Operation, call: Call) -> Opt
     if !operation.is_confirmed {
         return argument.is_null().then(|| {
             let index = history.index(rows[0]);
-            format!("the history is malformed: op {index} invokes {f} without an argument")
+            format!("the history is malformed: op {index} invokes {f} without an argument").into()
         });
     }
     changes(&values.value(argument), &values.value(answer)).then(|| {
         let [argument, answer] = [argument, answer].map(|id| values.json(id));
         let index = history.index(rows[1]);
-        format!("the history is malformed: op {index} completes {f} {argument} as {f} {answer}")
+        let text = format!(
+            "the history is malformed: op {index} completes {f} {argument} as {f} {answer}"
+        );
+        Reason::new(text, answer_lines(f, [Answers::Ignored, Answers::OldValue]))
     })
 }
 
 /// Detects a read with an argument, which may name one of several objects. Some recordings have the
 /// answer in the invocation too.
-fn read_with_argument(history: &History, operation: &Operation, call: Call) -> Option<String> {
+fn read_with_argument(history: &History, operation: &Operation, call: Call) -> Option<Reason> {
     let (values, row) = (history.values(), call.invoke as usize);
     let [argument, answer] = [row, call.complete as usize].map(|it| history.value_column()[it]);
     let is_name = argument != answer
         && operation.names.contains(&"read")
         && matches!(values.value(argument), Value::String(_) | Value::Object(_));
     is_name.then(|| {
-let (index, f, argument) = (history.index(row), history.row(row).f, values.json(argument));
-format!(
-            "op {index} invokes {f} with {argument}: expected no argument, and the name of an object in the \
-             field \"key\""
-)
-})
+        let (index, f) = (history.index(row), history.row(row).f);
+        Reason::from(format!(
+            "op {index} invokes {f} with {}: expected no argument, and the name of an object in the field \"key\"",
+            values.json(argument)
+        ))
+    })
 }
 
 /// Detects reads and writes that have no JSON type in common.

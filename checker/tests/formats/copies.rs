@@ -98,3 +98,9 @@ fn blocks_prove_no_violation_without_a_field_that_may_have_the_answers() {
             .contains("\"seen\", which this copy lacks")
     );
 }
+
+#[test]
+fn completions_without_invocations_keep_the_meaning_of_their_fields() {
+    let history = read_text(r#"{"process":0,"type":"ok","f":"cas","value":[1,2],"swapped":false}"#);
+    assert_eq!(copy(&history, Format::Blocks).op(1).value, false);
+}

@@ -14,7 +14,9 @@ use crate::history::formats::{
     WHOLE_MAX, bincode, blocks, cobra, edn, etcd, jepsen, json, jsonl_pieces, polysi, table, text,
     tuples, whole,
 };
-use crate::history::mapping::{Mode, has_other_completions, meaningful_field, with_meanings};
+use crate::history::mapping::{
+    Mode, has_meaning, has_other_completions, meaningful_field, with_meanings,
+};
 use crate::history::order::in_order;
 use crate::history::{History, Mapping, Op, Process, ReadError, Subject, Type, steps};
 
@@ -423,6 +425,16 @@ fn with_invocations(history: History) -> History {
         whole.copy_origin(&history, row);
     }
     let mut whole = whole.with_metadata_of(&history);
+    for (field, name) in history
+        .ignored_fields()
+        .enumerate()
+        .filter(|it| has_meaning(it.1))
+    {
+        for (row, value) in history.values_of_field(name) {
+            let value = whole.values_mut().intern(&value);
+            whole.keep_value(field, 2 * row + 1, value);
+        }
+    }
     whole.set_without_real_time();
     whole
 }

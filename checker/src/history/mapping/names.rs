@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 use smallvec::SmallVec;
 
 use super::cell::Cell;
@@ -267,11 +267,13 @@ fn is_interrupted(message: &str) -> bool {
 /// True for a usual error of a transport or of a consensus library, after which a request may still take effect. What wraps it
 /// ends with `:` or `=`, as in `read tcp 10.0.0.1:80: i/o timeout`.
 pub(super) fn is_usual_error(message: &str) -> bool {
+    static ERRORS: LazyLock<HashSet<Vec<u8>>> = LazyLock::new(|| {
+        let lines = include_str!("errors.txt").lines();
+        let errors = lines.filter(|it| !it.starts_with('#'));
+        errors.map(|it| letters(it).collect()).collect()
+    });
     let cause = message.rsplit([':', '=']).next().unwrap_or(message);
-    let mut errors = include_str!("errors.txt")
-        .lines()
-        .filter(|it| !it.starts_with('#'));
-    errors.any(|it| letters(cause).eq(letters(it)))
+    ERRORS.contains(&*letters(cause).collect::<SmallVec<[u8; 64]>>())
 }
 
 /// True if the first completion in a text has a type such as `return`, which Jepsen does not know.
