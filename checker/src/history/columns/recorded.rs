@@ -3,16 +3,14 @@
 
 use std::sync::{Arc, OnceLock};
 
-use hashbrown::HashMap;
-
 use super::History;
 use crate::history::{Op, Type};
 
 #[derive(Debug)]
 pub(super) struct Recorded {
     history: History,
-    /// By index. Empty unless all indexes differ.
-    rows: OnceLock<HashMap<u64, usize>>,
+    /// The rows in the order of their indexes. Empty unless all indexes differ.
+    rows: OnceLock<Vec<u32>>,
 }
 
 impl History {
@@ -33,17 +31,18 @@ impl History {
             .recorded
             .as_deref()
             .and_then(|Recorded { history, rows }| {
+                let index = |row: &u32| history.index(*row as usize);
                 let rows = rows.get_or_init(|| {
-                    let rows: HashMap<u64, usize> = (0..history.len())
-                        .map(|it| (history.index(it), it))
-                        .collect();
-                    if rows.len() == history.len() {
-                        rows
-                    } else {
-                        HashMap::new()
+                    let mut rows: Vec<u32> = (0..history.len() as u32).collect();
+                    if history.has_increasing_index() {
+                        return rows;
                     }
+                    rows.sort_by_cached_key(index);
+                    let are_unique = rows.is_sorted_by(|one, next| index(one) < index(next));
+                    if are_unique { rows } else { Vec::new() }
                 });
-                Some((history, *rows.get(&self.index(row))?))
+                let at = rows.binary_search_by_key(&self.index(row), index).ok()?;
+                Some((history, rows[at] as usize))
             });
         found.unwrap_or((self, row))
     }

@@ -3,12 +3,13 @@
 //! The formats scan such ops without the mapper, which is faster and needs no whole file. If a further field has a meaning,
 //! the mapper reads the scanned ops again.
 
-use serde_json::{Value, json};
+use serde_json::Map;
 
+use super::cell::Cell;
 use super::names::{Kind, Role};
 use super::{Mapper, Mapping};
 use crate::history::ambiguity::field_lines;
-use crate::history::{History, Subject, Type, Unexpected};
+use crate::history::{History, Process, Subject, Type, Unexpected};
 
 /// True if the usual role of a field bears on the key, the values or the outcome of an op.
 pub(in crate::history) fn has_meaning(field: &str) -> bool {
@@ -56,33 +57,55 @@ fn map_again(history: &History, mapping: &Mapping) -> Result<History, Unexpected
         .ignored_fields()
         .partition(|it| adds_meaning(history, it));
     let (mut mapper, mut mapped) = (Mapper::new(mapping), History::new());
-    for (row, op) in history.ops().enumerate() {
-        let mut record = json!({
-            "index": op.index, "process": op.process, "type": op.type_, "f": op.f, "key": op.key, "value": op.value,
-            "error": op.error, "node": op.node, "revision": op.revision,
-        });
+    let mut outputs = fields.clone();
+    outputs.retain(|it| Role::usual(it) == Some(Role::Output));
+    // These get the first numbers.
+    for name in ["process", "type", "f", "key", "value", "error", "node"] {
+        mapper.field(name)?;
+    }
+    for (row, op) in history.rows().enumerate() {
+        let [key, answer, error, node] = [
+            Some(op.key),
+            Some(op.value),
+            history.error_id(row),
+            history.node(row),
+        ]
+        .map(|id| history.values().value(id.unwrap_or_default()));
+        let mut further = Map::new();
         for (field, value) in history
             .ignored_fields_of(row)
             .filter(|it| fields.contains(&it.0))
         {
-            let is_answer = op.type_ == Type::Ok && Role::usual(field) == Some(Role::Output);
-            if is_answer
-                && !op.value.is_null()
-                && op.value != value
-                && Kind::of(mapping.renamed(&op.f)) == Kind::Read
+            let is_second = op.type_ == Type::Ok && !answer.is_null() && answer != value;
+            if is_second
+                && outputs.contains(&field)
+                && Kind::of(mapping.renamed(op.f)) == Kind::Read
             {
                 let found = format!(
                     "one in \"value\" and one in {field:?}; use --field output={field} or --field ignore={field}"
                 );
                 return Err(Unexpected::new("one answer of a read", found));
             }
-            record[field] = value;
+            further.insert(field.to_owned(), value);
         }
-        let Value::Object(record) = record else {
-            unreachable!("it was built as an object")
+        let process = match op.process {
+            Process::Client(number) => Cell::Integer(number.into()),
+            Process::Nemesis => Cell::Text("nemesis"),
         };
-        mapper.push_object(&mut mapped, &record, None)?;
+        let own = [process, Cell::Text(op.type_.name()), Cell::Text(op.f)];
+        let own = own
+            .into_iter()
+            .chain([&key, &answer, &error, &node].map(Cell::of));
+        let cells: Vec<_> = own
+            .enumerate()
+            .chain(mapper.layout.flatten(&further)?)
+            .collect();
+        mapper.push(&mut mapped, &cells, None)?;
         mapped.set_time(row, op.time);
+        mapped.set_index(row, history.index(row));
+        if let Some(revision) = history.revision(row) {
+            mapped.set_revision(row, revision);
+        }
         mapped.copy_origin(history, row);
     }
     mapped.adopt_metadata(history, &others);
