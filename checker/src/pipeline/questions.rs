@@ -10,7 +10,7 @@ use std::rc::Rc;
 use hashbrown::{HashMap, HashSet};
 use serde_json::{Value, json};
 
-use super::ambiguity::{Ambiguity, Objection, Proof, Reason, is_decided};
+use super::ambiguity::{Ambiguity, MAPPING_LINES, Objection, Proof, Reason, is_decided};
 use super::conventions;
 use super::recording::field_with;
 use crate::history::ambiguity::{ADVICE, Outcomes, Question, quoted};
@@ -100,7 +100,11 @@ pub(crate) fn mention(history: &History, options: &Options, report: &mut Report)
         .chain(odd.iter().map(|it| (it.0, &it.1)))
         .collect();
     if !open.is_empty() {
-        let (list, stored, _) = list(history, &open);
+        let (list, stored, lines) = list(history, &open);
+        // A report without such lines has a reason that none is known to settle.
+        if let Some(Value::Array(known)) = report.details.get_mut(MAPPING_LINES) {
+            known.extend(lines);
+        }
         report.details[QUESTIONS] = stored;
         let reason = report.reason.take().unwrap_or_default();
         report.reason = Some(if reason.ends_with(ADVICE) {
