@@ -165,8 +165,13 @@ impl<'a> Draft<'a> {
                 .strip_prefix(outer)
                 .is_some_and(|it| it.is_empty() || it.starts_with('.'))
         };
-        let is_asked =
-            self.obstacles.is_unexplained || self.offered("fields").any(|it| is_within(it.0));
+        // What a missing value means may be in any unknown field.
+        let is_missing = self
+            .offered("outcomes")
+            .any(|it| it.1.get("null").is_some());
+        let is_asked = self.obstacles.is_unexplained
+            || is_missing
+            || self.offered("fields").any(|it| is_within(it.0));
         let is_clock = clock::of_field(&column.name).is_some()
             && self
                 .read
