@@ -208,8 +208,8 @@ fn read_and_check(
     // A copy states its model at its end.
     let mut marked = History::new();
     dropped.marks.apply(&mut marked);
-    let stated = marked.origin().stated.model.as_ref();
-    if stated.is_some() {
+    let is_stated = marked.origin().stated.model.is_some();
+    if is_stated {
         choice = Some(choice::choose(&marked, needs_levels, None));
     }
     let mut reports = Vec::new();
@@ -224,9 +224,7 @@ fn read_and_check(
                 );
                 Report::unknown(name, reason)
             }
-            Some(Ok(model)) => {
-                choice::noted(check(task.options.with_model(*model))?, stated.is_some())
-            }
+            Some(Ok(model)) => choice::noted(check(task.options.with_model(*model))?, is_stated),
             Some(Err(reason)) => Report::unknown(name, reason),
         };
         report.notes.extend_from_slice(&notes);

@@ -56,7 +56,7 @@ fn map_again(history: &History, mapping: &Mapping) -> Result<History, Unexpected
     let (fields, others): (Vec<&str>, Vec<&str>) = history
         .ignored_fields()
         .partition(|it| adds_meaning(history, it));
-    let (mut mapper, mut mapped) = (Mapper::new(mapping), History::new());
+    let (mut mapper, mut result) = (Mapper::new(mapping), History::new());
     let mut outputs = fields.clone();
     outputs.retain(|it| Role::usual(it) == Some(Role::Output));
     // These get the first numbers.
@@ -100,16 +100,16 @@ fn map_again(history: &History, mapping: &Mapping) -> Result<History, Unexpected
             .enumerate()
             .chain(mapper.layout.flatten(&further)?)
             .collect();
-        mapper.push(&mut mapped, &cells, None)?;
-        mapped.set_time(row, op.time);
-        mapped.set_index(row, history.index(row));
+        mapper.push(&mut result, &cells, None)?;
+        result.set_time(row, op.time);
+        result.set_index(row, history.index(row));
         if let Some(revision) = history.revision(row) {
-            mapped.set_revision(row, revision);
+            result.set_revision(row, revision);
         }
-        mapped.copy_origin(history, row);
+        result.copy_origin(history, row);
     }
-    mapped.adopt_metadata(history, &others);
-    mapped.origin_mut().is_mapped = true;
-    mapper.settle_outcomes(&mut mapped)?;
-    Ok(mapped)
+    result.adopt_metadata(history, &others);
+    result.origin_mut().is_mapped = true;
+    mapper.settle_outcomes(&mut result)?;
+    Ok(result)
 }
