@@ -411,7 +411,7 @@ impl<'de> Deserialize<'de> for Mapping {
         let fields = answered(file.fields).map(|(name, field)| Field { name, ..field });
         let outcomes = file.outcomes.into_iter().flat_map(|it| it.0);
         let outcomes =
-            outcomes.map(|(field, values)| (field, Vec::from_iter(answered(Some(values)))));
+            outcomes.map(|(field, values)| (field, answered(Some(values)).collect::<Vec<_>>()));
         let renames = answered(file.operations).map(|(old, new)| (old, new.0));
         let mut mapping = Mapping {
             fields: fields.collect(),

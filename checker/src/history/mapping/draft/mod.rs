@@ -192,11 +192,13 @@ impl<'a> Draft<'a> {
 
     /// The stated fields that have no column, such as those at the top of the file.
     fn other_fields(&self) -> String {
-        let fields = self.mapping.fields.iter();
-        let others = fields.filter(|field| self.columns.iter().all(|it| it.name != field.name));
-        others
-            .map(|it| format!("  {}: {}\n", scalar(&it.name), it.meaning))
-            .collect()
+        let mut text = String::new();
+        for field in &self.mapping.fields {
+            if self.columns.iter().all(|it| it.name != field.name) {
+                let _ = writeln!(text, "  {}: {}", scalar(&field.name), field.meaning);
+            }
+        }
+        text
     }
 
     /// The operations that no model has, and those other than a `cas` that expect a value.
@@ -266,7 +268,7 @@ impl<'a> Draft<'a> {
                 };
                 match signals::usual(role, &Cell::of(value)) {
                     Some((usual, _)) if usual.is_single() => {
-                        defaults.push((text, usual.names()[0]))
+                        defaults.push((text, usual.names()[0]));
                     }
                     Some(_) if is_asked && !is_usual_error(&text) => drop(open.insert(text, *uses)),
                     _ => {}
