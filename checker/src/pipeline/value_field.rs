@@ -108,8 +108,16 @@ pub(super) fn fields<'a>(
         ))
     };
     let fields = history.ignored_fields().filter(|it| !is_explained(it));
+    of_suspects(history, fields.filter_map(suspicion))
+}
+
+/// One reading for each suspect field, unless one of them cannot be checked.
+fn of_suspects(
+    history: &History,
+    suspects: impl Iterator<Item = (Reason, Option<Vec<(usize, ValueId)>>)>,
+) -> Option<Ambiguity<'_>> {
     let (mut reasons, mut readings) = (Vec::new(), Vec::new());
-    for (reason, answers) in fields.filter_map(suspicion) {
+    for (reason, answers) in suspects {
         let Some(answers) = answers else {
             return Some(Ambiguity::unchecked(reason));
         };
