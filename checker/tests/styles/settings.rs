@@ -109,7 +109,7 @@ fn one_field_may_have_the_operation_and_its_phase() {
 fn the_lines_that_a_report_offers_lead_to_both_verdicts() {
     for log in [
         "op,value,start,end,error\nwrite,1,1,2,\nread,1,3,4,\nread,,5,6,gone\n",
-        "op,sku,value,start,end\nwrite,7,1,1,2\nread,7,1,3,4\nwrite,8,2,5,6\nread,7,2,7,8\n",
+        "op,bucket,value,start,end\nwrite,7,1,1,2\nread,7,1,3,4\nwrite,8,2,5,6\nread,7,2,7,8\n",
         "op,value,old,start,end,applied\ncas,5,(nil),1,2,true\nread,5,,3,4,\n",
         "op,value,result,start,end\nwrite,1,,1,2\nread,,1,3,4\ndelete,,true,5,6\ndelete,,true,7,8\n",
     ] {
