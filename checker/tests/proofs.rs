@@ -264,3 +264,23 @@ fn a_failed_cas_has_only_taken_effect_if_it_can_have_found_its_value() {
         );
     }
 }
+
+#[test]
+fn a_write_is_only_lost_if_the_nodes_had_time_to_show_it() {
+    for (end_ms, name) in [(60, "stale read"), (2_000, "lost write")] {
+        let log = format!(
+            "client,node,op,value,start_ms,end_ms\n1,n1,write,1,0,10\n1,n1,write,2,20,30\n2,n2,read,1,40,50\n3,n3,read,1,{end_ms},{}\n",
+            end_ms + 10
+        );
+        assert_eq!(
+            report(&log, models::register::MODEL).findings()[0].name,
+            name
+        );
+    }
+}
+
+#[test]
+fn the_proof_is_that_of_the_key_with_the_earliest_violation() {
+    let log = "client,op,key,value,start_ms,end_ms\n1,write,a,1,0,10\n1,write,b,1,20,30\n1,read,b,,40,50\n1,read,a,,60,70\n";
+    assert_eq!(report(log, models::register::MODEL).details["key"], "b");
+}

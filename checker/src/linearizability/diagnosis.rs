@@ -116,12 +116,18 @@ pub(super) fn of_orders(
     })
 }
 
+/// A sound replica may be this far behind.
+const LAG_NS_MAX: u64 = 1_000_000_000;
+/// Smaller times are the numbers of the ops.
+const CLOCK_NS_MIN: u64 = 10_000_000;
+
 /// Decides whether the write that a stale read of a register missed is lost.
 ///
 /// It was acknowledged before that read, and nothing sees it again, or any other write from back
 /// then. That alone may also be a lagging replica, whose newer value was overwritten before anyone
 /// looked. So the old value must be read again, and never after a newer one. And either it is the last
 /// value that is seen, on more than one node, or most nodes return it. Without nodes, clients count.
+/// If the history ends before the nodes had time to catch up, it proves no loss.
 pub(super) fn is_lost_write(
     history: &History,
     space: &dyn StateSpace,
@@ -154,6 +160,16 @@ pub(super) fn is_lost_write(
     };
     let witness = |it: &TimedOp| node(it).ok_or(history.process_column()[it.invoke as usize]);
     let has_nodes = node(&read).is_some();
+    let time_ns = |row: u32| history.row(row as usize).time;
+    let last_ns = stale
+        .iter()
+        .map(|(it, _)| time_ns(it.invoke))
+        .max()
+        .unwrap_or(0);
+    let waited_ns = last_ns.saturating_sub(time_ns(write.ret));
+    if has_nodes && fresh.is_empty() && last_ns >= CLOCK_NS_MIN && waited_ns < LAG_NS_MAX {
+        return false;
+    }
     let agreeing: HashSet<_> = stale.iter().map(|(it, _)| witness(it)).collect();
     let all = operations
         .iter()

@@ -12,6 +12,13 @@ pub(crate) enum Evidence {
 }
 
 impl Evidence {
+    pub(crate) fn operations(&self) -> &[u32] {
+        match self {
+            Evidence::Contradiction(contradiction) => &contradiction.operations,
+            Evidence::Near(operations) => operations,
+        }
+    }
+
     /// See [`Contradiction::elements`].
     pub(crate) fn elements(&self) -> &[Value] {
         match self {

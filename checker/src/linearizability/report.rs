@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::context::Context;
 use super::diagnosis::Diagnosis;
+use super::evidence::Evidence;
 use super::explain::explain;
 use super::replay::replay;
 use super::rounds::Decision;
@@ -26,15 +27,21 @@ pub(crate) fn build(
     let verdicts = decisions.iter().map(Decision::verdict);
     let verdict = verdicts.fold(Verdict::Valid, Verdict::and);
     let mut report = Report::new(context.options.model.name, verdict);
-    for (number, decision) in decisions.iter().enumerate() {
+    let explained = context
+        .options
+        .explain
+        .then(|| earliest(decisions, object))
+        .flatten();
+    let others = (0..decisions.len()).filter(|it| Some(*it) != explained);
+    for number in explained.into_iter().chain(others) {
+        let decision = &decisions[number];
         let reason = match decision {
             Decision::Valid(_) => continue,
             Decision::Exhausted(exhausted) => exhausted.to_string(),
             Decision::Skipped => "skipped: another key was found invalid first".to_owned(),
             Decision::Invalid(evidence) => {
                 let mut found = Diagnosis::general();
-                // Only the first invalid key is explained.
-                if context.options.explain && report.explanation.is_empty() {
+                if Some(number) == explained {
                     let (mut space, timed) = object(number, evidence.elements());
                     found = explain(context, &mut report, &mut *space, &timed, evidence);
                     report.details["key"] = key(number);
@@ -62,6 +69,23 @@ pub(crate) fn build(
     report.figures.keys = keys.len() as u64;
     report.figures.memory_bytes = context.tracker.peak_bytes() as u64;
     report
+}
+
+/// The invalid object whose evidence ends first. A later violation may follow from it, or suggest a wrong cause.
+fn earliest(decisions: &[Decision], object: MakeObject) -> Option<usize> {
+    let invalid = decisions.iter().enumerate().filter_map(|it| match it {
+        (number, Decision::Invalid(evidence)) => Some((number, evidence)),
+        _ => None,
+    });
+    let is_alone = invalid.clone().nth(1).is_none();
+    let end = |(number, evidence): &(usize, &Evidence)| {
+        let (_, timed) = object(*number, evidence.elements());
+        let cited = evidence.operations().iter().map(|it| timed[*it as usize]);
+        let rows = cited.map(|it| if it.is_open() { it.invoke } else { it.ret });
+        rows.max().unwrap_or(u32::MAX)
+    };
+    let first = invalid.min_by_key(|it| (!is_alone).then(|| end(it)));
+    first.map(|(number, _)| number)
 }
 
 /// Gives the first invalid key the proof from a report on that key alone.
