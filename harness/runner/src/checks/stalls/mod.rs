@@ -123,7 +123,7 @@ pub(crate) fn blind_periods(contacts: &Contacts, faults: &[FaultRecord]) -> Vec<
     for (period, _) in blind {
         match periods.last_mut() {
             Some(last) if period.start <= last.end => {
-                *last = last.start.min(period.start)..period.end
+                *last = last.start.min(period.start)..period.end;
             }
             _ => periods.push(period.clone()),
         }
@@ -233,6 +233,9 @@ pub(crate) fn report(stalls: &[&Stall], logs: Logs<'_>) -> Option<Property> {
     };
     Incident::note_undecided_in(vec![incident], &mut property.report);
     property.explain_with(vec![evidence]);
+    let advice = "to make a stall invalid, add `expect: {available: {within: 10s, while: majority}}`; if the system \
+        does not fail over by design, add `promises: {fails_over: false}` to its file";
+    property.report.notes.push(advice.into());
     Some(property)
 }
 
