@@ -139,8 +139,8 @@ pub(super) fn workloads(
         }
         chosen.push(load);
     }
-    let mut promised = promises.workloads.iter();
-    if let Some(why) = promised.find_map(|kind| obstacles.remove(kind.as_str())) {
+    let mut kinds = promises.workloads.iter();
+    if let Some(why) = kinds.find_map(|kind| obstacles.remove(kind.as_str())) {
         return Err(invalid("workloads", why).into());
     }
     if chosen.is_empty() {

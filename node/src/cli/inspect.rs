@@ -69,8 +69,8 @@ fn to_json(found: &Inspection) -> Value {
     });
     json!({
         "identity": identity,
-        "damage": Vec::from_iter(errors.map(ToString::to_string)),
-        "groups": Vec::from_iter(groups),
+        "damage": errors.map(ToString::to_string).collect::<Vec<_>>(),
+        "groups": groups.collect::<Vec<_>>(),
     })
 }
 

@@ -84,7 +84,7 @@ impl Operator<'_> {
                 HealthState::Degraded,
                 format!(
                     "the members have different programs in {path} ({}); upgrade those that are behind",
-                    Vec::from_iter(sides).join(" | ")
+                    sides.collect::<Vec<_>>().join(" | ")
                 ),
             );
         }
@@ -139,7 +139,7 @@ impl Operator<'_> {
             let sides = values
                 .iter()
                 .map(|(value, nodes)| format!("{} {value}", nodes.join(", ")));
-            let sides = Vec::from_iter(sides).join(" | ");
+            let sides = sides.collect::<Vec<_>>().join(" | ");
             (values.len() > 1)
                 .then(|| format!("the members differ in the parameter `{name}` ({sides})"))
         });
@@ -160,7 +160,7 @@ mod tests {
 
     #[test]
     fn flags_differ_by_their_values_but_not_by_their_order_or_the_members() {
-        let of = |line: &str| settings(&Vec::from_iter(line.split(' ').map(str::to_owned)));
+        let of = |line: &str| settings(&line.split(' ').map(str::to_owned).collect::<Vec<_>>());
         let wanted = of("/bin/node serve --id 1 --member 1=a,b --reads index");
         let found = |line| difference(&of(line), &wanted);
         assert_eq!(

@@ -32,12 +32,8 @@ pub(crate) async fn discover(
     let inventory = &target.cluster;
     let mut unreachable: Vec<String> = errors.iter().map(ToString::to_string).collect();
     let mut surveys = Surveys::new();
-    let answers = join_all(
-        control
-            .sessions()
-            .map(|session| session.ask(SurveyClusters)),
-    )
-    .await;
+    let asking = control.sessions().map(|it| it.ask(SurveyClusters));
+    let answers = join_all(asking).await;
     for (host, answer) in control.sessions().map(|it| it.name()).zip(answers) {
         match answer {
             Ok(traces) => drop(surveys.insert(host.to_owned(), Survey::of(host, traces)?)),

@@ -341,7 +341,7 @@ mod tests {
     fn verdicts(before: [&[(u64, u64)]; 3], after: [&[(u64, u64)]; 3]) -> String {
         let (marks, logs) = (Marks::of(&logs(before)), logs(after));
         let verdict = |id| {
-            let node = Node::new(&format!("n{id}"), id, "192.0.2.1", false);
+            let node = Node::new(format!("n{id}"), id, "192.0.2.1", false);
             match (
                 marks.has_stored(&node, &logs),
                 marks.is_stalled(&node, &logs),

@@ -104,26 +104,28 @@ pub(crate) fn measure(plan: &Plan, counts: &Counts, faults: &[FaultRecord]) -> V
         );
     }
     for (word, share) in &expect.errors {
-        let count = match word.as_str() {
-            "fail" => total.fail,
-            "info" => total.info,
-            _ => counts.errors.get(word).copied().unwrap_or(0),
-        };
-        let got = count as f64 / total.total().max(1) as f64;
-        all.push(
-            Coverage::new(
-                GoalKind::Limit,
-                format!("share of `{word}`"),
-                (
-                    json!(format!("at most {share}")),
-                    json!(format!("{:.2}%", got * 100.0)),
-                ),
-                got <= share.0,
-            )
-            .at_line(line(&["errors", word])),
-        );
+        all.push(share_of_errors(counts, word, *share).at_line(line(&["errors", word])));
     }
     all
+}
+
+fn share_of_errors(counts: &Counts, word: &str, share: ordeal_yaml::units::Share) -> Coverage {
+    let total = counts.total();
+    let count = match word {
+        "fail" => total.fail,
+        "info" => total.info,
+        _ => counts.errors.get(word).copied().unwrap_or(0),
+    };
+    let got = count as f64 / total.total().max(1) as f64;
+    Coverage::new(
+        GoalKind::Limit,
+        format!("share of `{word}`"),
+        (
+            json!(format!("at most {share}")),
+            json!(format!("{:.2}%", got * 100.0)),
+        ),
+        got <= share.0,
+    )
 }
 
 fn goals_of_periods(expect: &Expect) -> [(&'static str, Period, &BTreeMap<String, u64>); 3] {

@@ -53,7 +53,7 @@ impl Silence {
     fn keep_active(&mut self, node: usize, during: &Range<u64>) {
         match self.active_ns.get_mut(&node) {
             Some(last_ns) if during.start <= *last_ns + IDLE_NS => {
-                *last_ns = during.end.max(*last_ns)
+                *last_ns = during.end.max(*last_ns);
             }
             _ => _ = self.active_ns.remove(&node),
         }

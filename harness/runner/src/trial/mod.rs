@@ -60,7 +60,7 @@ pub async fn try_operations(
         let deployed = deployment.up(&probes).await;
         deployed.context("cannot deploy the system")?;
         progress.phase("try the probes");
-        let probed = cluster::probes(plan, &probes).await?;
+        let answers = cluster::probes(plan, &probes).await?;
         let leader = probes.leader().await;
         let servers = plan.system.servers();
         let server = servers
@@ -71,7 +71,7 @@ pub async fn try_operations(
             progress.phase(&format!("try {}", planned.load.kind.name()));
             tried.extend(try_workload(plan, planned, server, logs).await?);
         }
-        tried.extend(probed);
+        tried.extend(answers);
         progress.phase("try a restart");
         tried.extend(cluster::restart(plan, &control, &deployment, &probes).await?);
         Ok(tried)

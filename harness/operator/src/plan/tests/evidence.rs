@@ -232,7 +232,11 @@ fn a_cluster_that_is_down_is_configured_before_it_starts() {
     let steps = |seen: &Snapshot| {
         let plan = plan(seen, &wish).unwrap();
         assert_eq!(plan.objections(), [""; 0]);
-        Vec::from_iter(plan.steps.iter().map(|it| it.step.to_string())).join("; ")
+        plan.steps
+            .iter()
+            .map(|it| it.step.to_string())
+            .collect::<Vec<_>>()
+            .join("; ")
     };
     assert_eq!(steps(&stopped()), "configure n1, n2, n3; start n1, n2, n3");
     assert_eq!(

@@ -92,17 +92,17 @@ impl ClusterModel {
                 (Strain::Operator | Strain::Undeclared, _) => add(u64::MAX, Obstacle::Unknown),
                 // A change of members may be left halfway, and a daemon may stop long after it was told to.
                 _ if !fault.is_effective() && fault.chore().is_none() => {
-                    add(u64::MAX, Obstacle::Unknown)
+                    add(u64::MAX, Obstacle::Unknown);
                 }
                 (Strain::Damage | Strain::FalseSync, _) => {
-                    targets.for_each(|(_, at)| add(u64::MAX, Obstacle::Down(at)))
+                    targets.for_each(|(_, at)| add(u64::MAX, Obstacle::Down(at)));
                 }
                 (Strain::Shortage, Some(Fault::Disk(_) | Fault::FullDisk(_))) if needs_restart => {
                     targets
                         .for_each(|(node, _)| add(restarted_ns(node, end_ns), Obstacle::Unknown));
                 }
                 (_, Some(Fault::Disk(_) | Fault::FullDisk(_))) => {
-                    targets.for_each(|(_, at)| add(end_ns, Obstacle::Down(at)))
+                    targets.for_each(|(_, at)| add(end_ns, Obstacle::Down(at)));
                 }
                 (_, Some(Fault::Partition(_))) => {
                     for (node, others) in &fault.grudge {
@@ -113,7 +113,7 @@ impl ClusterModel {
                     }
                 }
                 _ if FaultRecord::outage_of(&fault.kind).is_some() => {
-                    targets.for_each(|(_, at)| add(end_ns, Obstacle::Down(at)))
+                    targets.for_each(|(_, at)| add(end_ns, Obstacle::Down(at)));
                 }
                 _ => add(end_ns, Obstacle::Unknown),
             }

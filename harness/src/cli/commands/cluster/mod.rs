@@ -450,7 +450,7 @@ fn show_record(context: &Context, operator: &Operator<'_>, file: bool) -> anyhow
             } else {
                 "this"
             },
-            &Vec::from_iter(parameters).join(" "),
+            &parameters.collect::<Vec<_>>().join(" "),
         ]);
     }
     let text = format!(

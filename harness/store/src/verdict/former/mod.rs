@@ -148,12 +148,12 @@ pub(super) fn complete_property(property: &mut Property) {
         }
         PropertyKind::Replicas | PropertyKind::Invariants => {
             let first = property.reason.split("; ").next().unwrap_or_default();
-            let named = pattern!(r"^(\S+) and (\S+) have different|(\S+) at [\d.]+ s");
-            let found: Vec<_> = named.captures_iter(first).collect();
-            let names = found.iter().flat_map(|it| it.iter().skip(1).flatten());
-            let mut nodes: Vec<String> = names.map(|it| it.as_str().to_owned()).collect();
-            nodes.dedup();
-            Vec::from_iter((!nodes.is_empty()).then(|| NodeEvidence::on(&nodes)))
+            let pattern = pattern!(r"^(\S+) and (\S+) have different|(\S+) at [\d.]+ s");
+            let found: Vec<_> = pattern.captures_iter(first).collect();
+            let groups = found.iter().flat_map(|it| it.iter().skip(1).flatten());
+            let mut cited: Vec<String> = groups.map(|it| it.as_str().to_owned()).collect();
+            cited.dedup();
+            Vec::from_iter((!cited.is_empty()).then(|| NodeEvidence::on(&cited)))
         }
         _ => Vec::new(),
     };

@@ -1,6 +1,7 @@
 use serde_json::{Value, json};
 
 use super::*;
+use crate::verdict::failure::Failure;
 use crate::verdict::{Leadership, Loss, TurnOutcome};
 
 /// Reads a value as a release without these fields has stored it.
