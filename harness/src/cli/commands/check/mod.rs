@@ -101,7 +101,7 @@ pub(super) struct Check {
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
 
-    /// Draft a file for --mapping, with OPEN for each question that keeps the history from a verdict
+    /// Draft a file for --mapping, with OPEN for each question that matters
     #[arg(long, value_name = "FILE")]
     draft_mapping: Option<PathBuf>,
 
