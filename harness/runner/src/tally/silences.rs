@@ -34,6 +34,8 @@ pub(crate) struct Silence {
     pub(crate) errors: BTreeMap<String, u64>,
     /// For each node whose last period can still grow, the end of its last operation of any kind.
     active_ns: BTreeMap<usize, u64>,
+    /// For each node, the latest period in which it has failed one read after the other.
+    failed_reads: BTreeMap<usize, Range<u64>>,
 }
 
 impl Silence {
@@ -59,6 +61,24 @@ impl Silence {
         }
     }
 
+    /// A client that waits for a read cannot write. So reads that fail right before or after a write that the node
+    /// has failed belong to its period. Call this after [`keep_active`](Self::keep_active).
+    fn note_read(&mut self, node: usize, during: Range<u64>, has_failed: bool) {
+        let earlier = self.failed_reads.remove(&node);
+        if !has_failed {
+            return;
+        }
+        let earlier = earlier.filter(|it| during.start <= it.end + IDLE_NS);
+        let reads = earlier.map_or(during.start, |it| it.start.min(during.start))..during.end;
+        let last = self.asked.get_mut(&node).and_then(|it| it.last_mut());
+        if let Some(last) =
+            last.filter(|it| self.active_ns.contains_key(&node) && reads.start <= it.end + IDLE_NS)
+        {
+            last.end = last.end.max(reads.end);
+        }
+        self.failed_reads.insert(node, reads);
+    }
+
     /// Notes that a client has waited for a node.
     fn add_wait(&mut self, node: usize, during: Range<u64>) {
         self.keep_active(node, &during);
@@ -71,7 +91,10 @@ impl Silence {
     }
 
     fn add_failure(&mut self, node: usize, during: Range<u64>, error: &str) {
-        self.add_wait(node, during);
+        let reads = self.failed_reads.get(&node);
+        let reads = reads.filter(|it| during.start <= it.end + IDLE_NS);
+        let since_ns = reads.map_or(during.start, |it| it.start.max(self.period.start));
+        self.add_wait(node, since_ns.min(during.start)..during.end);
         self.failures += 1;
         if let Some(count) = self.errors.get_mut(error) {
             *count += 1;
@@ -176,6 +199,10 @@ impl Silences {
             silence.keep_active(op.node, &(op.invoked_ns..time_ns));
             if is_neutral && op.access != Access::Read {
                 silence.active_ns.remove(&op.node);
+                silence.failed_reads.remove(&op.node);
+            } else if op.access == Access::Read {
+                let has_failed = op.outcome != Outcome::Ok && !is_neutral;
+                silence.note_read(op.node, op.invoked_ns..time_ns, has_failed);
             }
         }
         if is_neutral {
@@ -271,7 +298,7 @@ pub(crate) mod tests {
     pub(crate) const SECOND: u64 = 1_000_000_000;
 
     /// Each node has a text with a character for each second, in which it gets five operations. `+` are writes of the
-    /// key `a` that succeed, `-` fail, `u` do not meet their condition, and `r` are reads. In `b`, the writes of the
+    /// key `a` that succeed, `-` fail, `u` do not meet their condition, `r` are reads, and `x` reads that fail. In `b`, the writes of the
     /// key `b` fail, and those of `a` succeed.
     pub(crate) fn silences(nodes: &[&str]) -> Silences {
         let mut silences = Silences::default();
@@ -295,6 +322,7 @@ pub(crate) mod tests {
                     b'-' => count("a", Access::Write, Outcome::Info, false),
                     b'u' => count("a", Access::Conditional, Outcome::Fail, true),
                     b'r' => count("a", Access::Read, Outcome::Ok, false),
+                    b'x' => count("a", Access::Read, Outcome::Fail, false),
                     b'b' => {
                         count("a", Access::Write, Outcome::Ok, false);
                         count("b", Access::Write, Outcome::Fail, false);
@@ -342,6 +370,21 @@ pub(crate) mod tests {
             let silences = silences(&[seconds]);
             let asked = &silences.writes.all().next().unwrap().asked[&0];
             assert_eq!(asked.len(), periods, "{seconds}");
+        }
+    }
+
+    #[test]
+    fn failed_reads_only_count_beside_a_failed_write() {
+        for (seconds, expected) in [
+            ("+xx-xx", Some(1..6)),
+            ("+rr-rr", Some(3..4)),
+            ("+xr-  ", Some(3..4)),
+            ("+xxxxx", None),
+        ] {
+            let silences = silences(&["+-----", seconds]);
+            let asked = silences.writes.all().next().unwrap().asked.get(&1);
+            let asked = asked.map(|it| it[0].start / SECOND..it[0].end.div_ceil(SECOND));
+            assert_eq!(asked, expected, "{seconds}");
         }
     }
 

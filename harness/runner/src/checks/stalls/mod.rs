@@ -254,7 +254,7 @@ fn summary(stall: &Stall) -> String {
         ),
     };
     format!(
-        "no write{key} succeeded for {:.1} s, from {from:.1} s to {until:.1} s, although {state}",
+        "no write{key} succeeded for at least {:.1} s, from {from:.1} s to {until:.1} s, although {state}",
         until - from
     )
 }
