@@ -51,12 +51,16 @@ pub(super) async fn probes(plan: &Plan, probes: &Arc<Probes>) -> Result<Vec<Trie
                 let mut row = row("probe", format!("{key} on {}", node.name), answer.as_ref());
                 let failure = failures.iter().find(|it| it.path[0] == *key);
                 row.is_ok = works(key) && failure.is_none();
-                if let Some(failure) = failure.filter(|it| it.node == node.name) {
+                let own = failure.filter(|it| it.node == node.name);
+                if let Some(failure) = own {
                     let gap = gaps::of_probe(plan, failure);
                     row.outcome =
                         format!("fail {} ({}): {}", gap.subject, gap.place(), failure.error);
                     let is_mistake = matches!(failure.error, ProbeError::Mistake(_));
                     row.problem = is_mistake.then(|| "correct the system file".into());
+                }
+                if let (false, Ok(answer), None) = (row.is_ok, answer, own) {
+                    row.outcome = format!("fail {answer}");
                 }
                 rows.push((*key, row));
             }

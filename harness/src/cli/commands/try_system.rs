@@ -88,5 +88,13 @@ fn text(tried: &[TriedOperation]) -> String {
         let what = format!("{}: {}", one.workload, one.operation);
         table.add_row([mark, &what, &lines.join("\n")]);
     }
-    table.trim_fmt()
+    let failed = tried.iter().filter(|one| !one.is_ok).count();
+    let summary = match failed {
+        0 => "Everything has succeeded.".to_owned(),
+        _ => format!(
+            "{failed} of {} have failed; see the rows with ✗.",
+            tried.len()
+        ),
+    };
+    format!("{}\n\n{summary}", table.trim_fmt())
 }
