@@ -73,7 +73,7 @@ pub(crate) fn shrink_and_cut(
     (core, Some(reset))
 }
 
-/// If a proof has operations of unknown outcome: one for the same last answer that has none, and is no longer.
+/// If a proof has operations of unknown outcome: one for the same last answer that has none, and at most its length.
 fn without_timeouts(
     space: &mut dyn StateSpace,
     operations: &[TimedOp],

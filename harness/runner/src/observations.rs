@@ -120,15 +120,17 @@ impl Observations {
             .iter()
             .partition(|it| stalls::is_promised(it, promise));
         if let Some(promise) = promise {
-            let blind = stalls::blind_periods(&self.contacts, &self.faults);
-            let between_faults = availability::judge(promise, &counts.writes, &self.faults, &blind);
-            let is_decisive = promise.during.is_none()
-                && (between_faults.verdict == Verdict::Invalid || promised.is_empty());
-            others.retain(|_| !is_decisive || between_faults.verdict != Verdict::Invalid);
-            properties.push(if is_decisive {
-                between_faults
-            } else {
-                stalls::judge(promise, &promised, logs)
+            let between_faults = promise.during.is_none().then(|| {
+                let blind = stalls::blind_periods(&self.contacts, &self.faults);
+                availability::judge(promise, &counts.writes, &self.faults, &blind)
+            });
+            properties.push(match between_faults {
+                Some(violated) if violated.verdict == Verdict::Invalid => {
+                    others.clear();
+                    violated
+                }
+                Some(property) if promised.is_empty() => property,
+                _ => stalls::judge(promise, &promised, logs),
             });
         }
         // The property `recovery` tells of a cluster that never serves again.

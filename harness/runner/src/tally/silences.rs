@@ -11,7 +11,7 @@ use ordeal_system::Outcome;
 /// A shorter wait for an answer is latency.
 const SILENCE_NS_MIN: u64 = 100_000_000;
 
-/// A node without any operation for this long is no longer being asked.
+/// A pause of this length between its operations ends the period in which a node is asked.
 const IDLE_NS: u64 = 5_000_000_000;
 
 /// Only silences of at least this length are kept once there are [`KEPT_MAX`], and for single keys.
