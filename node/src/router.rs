@@ -12,8 +12,8 @@ use tokio::time::timeout;
 use crate::bugs::{Bug, Bugs};
 use crate::config::{ReadMode, Timeouts};
 use crate::group::{
-    AddressBook, AdminCommand, ClientRequest, Failure, Forward, GroupId, Groups, NodeStatus,
-    PeerRequest, Reply, decode_response,
+    AddressBook, AdminCommand, Checkpoint, ClientRequest, Failure, Forward, GroupId, Groups,
+    NodeStatus, PeerRequest, Reply, decode_response,
 };
 use crate::state_machine::{Answer, Command, Operation, State};
 use crate::transport::{RequestError, Transport};
@@ -230,6 +230,18 @@ impl Router {
             Ok(Ok(status)) => Ok(status),
             _ => Err(Failure::Stopping),
         }
+    }
+
+    /// A copy of the state with every write that was acknowledged before this call.
+    pub(crate) async fn checkpoint(&self) -> Result<Checkpoint, Failure> {
+        for group in self.groups() {
+            self.read(group, ReadMode::Follower, Forward::No).await?;
+        }
+        let (reply, checkpoint) = oneshot::channel();
+        self.enqueue(ClientRequest::Checkpoint { reply })?;
+        let checkpoint = checkpoint.await.map_err(|_| Failure::Stopping)?;
+        checkpoint
+            .ok_or_else(|| Failure::Refused("the node is installing a snapshot; try again".into()))
     }
 
     /// The applied state of each group.

@@ -32,13 +32,14 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use parking_lot::RwLock;
-use raft::{Index, MembershipChange, NodeId, Refused, Term};
+use raft::{Index, MembershipChange, NodeId, Refused, SnapshotMeta, Term};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{oneshot, watch};
 
 use crate::config::ReadMode;
 pub(crate) use crate::encoding::GroupId;
 use crate::state_machine::{Answer, State};
+use crate::storage::Identity;
 pub(crate) use address_book::AddressBook;
 pub(crate) use apply::apply_entry;
 pub(crate) use engine::{Engine, EngineParts};
@@ -129,6 +130,17 @@ pub(crate) enum ClientRequest {
     Status {
         reply: oneshot::Sender<NodeStatus>,
     },
+    Checkpoint {
+        /// Gets `None` while a group installs a snapshot.
+        reply: oneshot::Sender<Option<Checkpoint>>,
+    },
+}
+
+/// The applied state of all groups. It shares its memory with the originals, until those change.
+#[derive(Debug)]
+pub(crate) struct Checkpoint {
+    pub(crate) identity: Identity,
+    pub(crate) groups: Vec<(SnapshotMeta, State)>,
 }
 
 pub(crate) type Reply<T> = oneshot::Sender<Result<T, Failure>>;

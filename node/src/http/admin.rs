@@ -112,6 +112,10 @@ impl Api {
                 "administrative requests must have the header content-type: application/json",
             ));
         }
+        self.check_token(request)
+    }
+
+    pub(super) fn check_token(&self, request: &Request) -> Result<(), Error> {
         let Some(token) = &self.admin_token else {
             return Ok(());
         };

@@ -4,6 +4,7 @@
 //! the rest of the handler of a frequent request.
 
 mod admin;
+mod backup;
 mod connections;
 mod error;
 mod json;
@@ -20,7 +21,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use http_body_util::Full;
+use http_body_util::{Either, Full};
 use hyper::body::Incoming;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Method, StatusCode};
@@ -35,7 +36,7 @@ pub(crate) use metrics::Metrics;
 pub(crate) use origin::HostNames;
 use request::Request;
 
-type Response = hyper::Response<Full<Bytes>>;
+type Response = hyper::Response<Either<Full<Bytes>, backup::Download>>;
 
 /// State shared by all request handlers.
 #[derive(Debug)]
@@ -131,6 +132,7 @@ impl Api {
             (Method::POST, "/sessions") => self.open_session().await,
             (Method::GET, "/status") => self.status(&request).await,
             (Method::GET, "/state-hash") => self.state_hash().await,
+            (Method::GET, "/backup") => self.backup(&request).await,
             (Method::GET, "/members") => self.members().await,
             (Method::POST, "/members") => self.change_members(request).await,
             (Method::POST, "/transfer") => self.transfer(request).await,
@@ -143,7 +145,8 @@ impl Api {
             (
                 _,
                 "/kv" | "/txn" | "/sessions" | "/status" | "/state-hash" | "/members" | "/transfer"
-                | "/campaign" | "/snapshot" | "/health" | "/ready" | "/metrics" | "/openapi.json",
+                | "/campaign" | "/snapshot" | "/health" | "/ready" | "/metrics" | "/openapi.json"
+                | "/backup",
             ) => Err(method_not_allowed()),
             _ => Err(Error::new(
                 StatusCode::NOT_FOUND,
@@ -175,7 +178,7 @@ fn json_response(body: impl Into<Bytes>) -> Response {
 }
 
 fn ok_response(content_type: &'static str, body: Bytes) -> Response {
-    let mut response = Response::new(Full::new(body));
+    let mut response = Response::new(Either::Left(Full::new(body)));
     let content_type = HeaderValue::from_static(content_type);
     response.headers_mut().insert(CONTENT_TYPE, content_type);
     response

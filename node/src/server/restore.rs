@@ -14,7 +14,7 @@ use crate::group::{GroupId, Groups, SharedGroup, load_snapshot};
 use crate::state_machine::{Command, State};
 use crate::storage::{
     Append, Disk, IgnoreSyncErrors, RealDisk, SkipSync, Snapshots, Storage, Wal, WalOptions,
-    claim_groups, is_recovering,
+    claim_groups, is_backup, is_recovering,
 };
 
 pub(super) fn open(
@@ -35,6 +35,13 @@ pub(super) fn open(
     if is_recovering(&config.data)? {
         bail!(
             "cannot start: the recovery of {} was interrupted; run `ordeal-node recover` again",
+            config.data.display()
+        );
+    }
+    if is_backup(&config.data)? {
+        bail!(
+            "cannot start: {} is a backup, which lacks the node's votes; `ordeal-node recover` \
+             makes a new cluster of it",
             config.data.display()
         );
     }

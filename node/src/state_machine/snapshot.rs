@@ -56,17 +56,27 @@ impl State {
         Ok(())
     }
 
+    /// The number of bytes that [`write_to`](Self::write_to) writes.
+    pub(crate) fn encoded_len(&self) -> u64 {
+        let mut len = 0;
+        self.visit_bytes(|bytes| len += bytes.len() as u64);
+        len
+    }
+
+    fn visit_bytes(&self, visit: impl FnMut(&[u8])) {
+        self.write_to(&mut Visitor(visit))
+            .expect("a state in memory can be written to memory");
+    }
+
     /// The SHA-256 of everything that a snapshot contains, in hexadecimal. Expired leases are left
     /// out, since a snapshot of an older version has some that other replicas have removed.
     pub(crate) fn hash(&self) -> String {
         let mut state = self.clone();
         state.remove_expired_leases();
-        let mut hasher = Hasher(Context::new(&SHA256));
-        state
-            .write_to(&mut hasher)
-            .expect("a state in memory can be written to memory");
+        let mut hasher = Context::new(&SHA256);
+        state.visit_bytes(|bytes| hasher.update(bytes));
         let mut text = String::new();
-        for byte in hasher.0.finish().as_ref() {
+        for byte in hasher.finish().as_ref() {
             let _ = write!(text, "{byte:02x}");
         }
         text
@@ -104,11 +114,11 @@ impl State {
     }
 }
 
-struct Hasher(Context);
+struct Visitor<F>(F);
 
-impl Write for Hasher {
+impl<F: FnMut(&[u8])> Write for Visitor<F> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.update(bytes);
+        self.0(bytes);
         Ok(bytes.len())
     }
 

@@ -35,7 +35,7 @@ struct Versioned {
     checksum: u32,
 }
 
-fn path(dir: &Path) -> PathBuf {
+pub(super) fn path(dir: &Path) -> PathBuf {
     dir.join("identity.json")
 }
 
@@ -93,14 +93,19 @@ impl Identity {
         Ok(identity)
     }
 
-    /// Replaces the identity in a data directory.
-    pub(crate) fn write(&self, dir: &Path) -> Result<(), StorageError> {
+    /// The contents of its file.
+    pub(super) fn encode(&self) -> Vec<u8> {
         let versioned = Versioned {
             version: DIRECTORY_VERSION,
             identity: self.clone(),
             checksum: self.checksum(),
         };
-        let text = serde_json::to_vec_pretty(&versioned).expect("an identity has a JSON form");
+        serde_json::to_vec_pretty(&versioned).expect("an identity has a JSON form")
+    }
+
+    /// Replaces the identity in a data directory.
+    pub(crate) fn write(&self, dir: &Path) -> Result<(), StorageError> {
+        let text = self.encode();
         let path = path(dir);
         if fs::read(&path).is_ok_and(|existing| existing == text) {
             return Ok(());
@@ -113,10 +118,13 @@ impl Identity {
     }
 }
 
+/// The file with the number of groups.
+pub(super) const GROUPS: &str = "groups";
+
 /// Returns the number of groups that a directory's keys are spread over. Records `groups` if the
 /// directory is new, or has no such record.
 pub(crate) fn claim_groups(dir: &Path, groups: u32, is_new: bool) -> Result<u32, StorageError> {
-    let path = dir.join("groups");
+    let path = dir.join(GROUPS);
     let recorded = fs::read_to_string(&path).ok().filter(|_| !is_new);
     match recorded.and_then(|text| text.parse().ok()) {
         Some(recorded) => Ok(recorded),

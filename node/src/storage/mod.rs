@@ -7,6 +7,7 @@
 //! DIR/groups                    the number of groups
 //! DIR/rebuilding                present if the data was set aside, in DIR/old-NUMBER
 //! DIR/recovering                present until `ordeal-node recover` has finished
+//! DIR/backup-of                 in a backup: the identity of the node that it was taken from
 //! DIR/lock                      locked by the process that uses the directory
 //! DIR/log/SEQUENCE.wal          log segments; SEQUENCE.spare are kept to be overwritten
 //! DIR/log/synced                how far the log was synced
@@ -16,6 +17,7 @@
 //! All data is checksummed. After a crash, incomplete writes are removed, since they were never
 //! acknowledged. If acknowledged data cannot be read any more, the node refuses to start.
 
+mod backup;
 mod error;
 mod file;
 mod floors;
@@ -29,6 +31,7 @@ mod wal;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use backup::{BackupLayout, is_backup};
 pub(crate) use floors::{Commits, Floors};
 pub(crate) use identity::{
     DirectoryLock, Identity, claim_groups, read_next_lineage, write_next_lineage,

@@ -157,9 +157,12 @@ impl Snapshots {
     }
 
     fn path(&self, group: GroupId, index: Index, term: Term) -> PathBuf {
-        self.dir
-            .join(format!("{group:08x}-{index:016x}-{term:016x}.snap"))
+        self.dir.join(file_name(group, index, term))
     }
+}
+
+pub(super) fn file_name(group: GroupId, index: Index, term: Term) -> String {
+    format!("{group:08x}-{index:016x}-{term:016x}.snap")
 }
 
 fn group_of(path: &Path) -> Option<GroupId> {
@@ -271,64 +274,57 @@ fn chunk_sum(offset: u64, bytes: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&offset.to_le_bytes()), bytes)
 }
 
-/// Writes a snapshot. The file only becomes visible with [`finish`](Self::finish).
+fn header(group: GroupId, meta: &SnapshotMeta) -> Vec<u8> {
+    let mut body = group.to_le_bytes().to_vec();
+    encoding::put_snapshot_meta(&mut body, meta);
+    let mut header = MAGIC.to_vec();
+    header.extend_from_slice(&FORMAT_VERSION.to_le_bytes());
+    header.extend_from_slice(&(body.len() as u32).to_le_bytes());
+    header.extend_from_slice(&body);
+    let sum = crc32c::crc32c(&header);
+    header.extend_from_slice(&sum.to_le_bytes());
+    header
+}
+
+/// The length of the file for contents of this length.
+pub(super) fn encoded_len(group: GroupId, meta: &SnapshotMeta, contents_len: u64) -> u64 {
+    let chunks = contents_len.div_ceil(CHUNK_LEN as u64);
+    header(group, meta).len() as u64 + 8 * chunks + contents_len + END_LEN
+}
+
+/// Puts the contents of a snapshot into the format of its file.
 #[derive(Debug)]
-pub(crate) struct SnapshotWriter {
-    /// Deleted on drop, unless the snapshot was finished.
-    temporary: Option<PathBuf>,
-    target: PathBuf,
-    file: File,
+pub(super) struct Encoder<W> {
+    out: W,
     at: u64,
     chunk: Vec<u8>,
     digest: u32,
     total: u64,
 }
 
-impl SnapshotWriter {
-    fn new(
-        target: PathBuf,
-        group: GroupId,
-        meta: &SnapshotMeta,
-    ) -> Result<SnapshotWriter, StorageError> {
-        let temporary = target.with_extension("new");
-        let mut body = group.to_le_bytes().to_vec();
-        encoding::put_snapshot_meta(&mut body, meta);
-        let mut header = MAGIC.to_vec();
-        header.extend_from_slice(&FORMAT_VERSION.to_le_bytes());
-        header.extend_from_slice(&(body.len() as u32).to_le_bytes());
-        header.extend_from_slice(&body);
-        let sum = crc32c::crc32c(&header);
-        header.extend_from_slice(&sum.to_le_bytes());
-        let io = |e| StorageError::io("write", &temporary, e);
-        let mut writer = SnapshotWriter {
-            temporary: Some(temporary.clone()),
-            target,
-            file: File::create(&temporary).map_err(io)?,
-            at: header.len() as u64,
+impl<W: Write> Encoder<W> {
+    pub(super) fn new(out: W) -> Self {
+        Encoder {
+            out,
+            at: 0,
             chunk: Vec::with_capacity(CHUNK_LEN),
             digest: 0,
             total: 0,
-        };
-        writer.file.write_all(&header).map_err(io)?;
-        Ok(writer)
+        }
     }
 
-    /// Syncs the snapshot and renames it to its final name.
-    pub(crate) fn finish(mut self) -> Result<Snapshot, StorageError> {
-        let temporary = self.temporary.clone().expect("not finished yet");
-        let mut end = || -> io::Result<()> {
-            self.put_chunk()?;
-            let mut end = 0u32.to_le_bytes().to_vec();
-            end.extend_from_slice(&self.digest.to_le_bytes());
-            end.extend_from_slice(&self.total.to_le_bytes());
-            self.file.write_all(&end)?;
-            self.file.sync_all()?;
-            fs::rename(&temporary, &self.target)
-        };
-        end().map_err(|e| StorageError::io("write", &temporary, e))?;
-        self.temporary = None;
-        sync_dir(self.target.parent().expect("a file has a directory"))?;
-        Snapshot::open(&self.target)
+    pub(super) fn begin(&mut self, group: GroupId, meta: &SnapshotMeta) -> io::Result<()> {
+        let header = header(group, meta);
+        self.at = header.len() as u64;
+        self.out.write_all(&header)
+    }
+
+    pub(super) fn end(&mut self) -> io::Result<()> {
+        self.put_chunk()?;
+        let mut end = 0u32.to_le_bytes().to_vec();
+        end.extend_from_slice(&self.digest.to_le_bytes());
+        end.extend_from_slice(&self.total.to_le_bytes());
+        self.out.write_all(&end)
     }
 
     fn put_chunk(&mut self) -> io::Result<()> {
@@ -339,26 +335,79 @@ impl SnapshotWriter {
         let mut head = [0; 8];
         head[..4].copy_from_slice(&(self.chunk.len() as u32).to_le_bytes());
         head[4..].copy_from_slice(&sum.to_le_bytes());
-        self.file.write_all(&head)?;
-        self.file.write_all(&self.chunk)?;
+        self.out.write_all(&head)?;
+        self.out.write_all(&self.chunk)?;
         self.at += 8 + self.chunk.len() as u64;
         self.total += self.chunk.len() as u64;
         self.digest = crc32c::crc32c_append(self.digest, &sum.to_le_bytes());
         self.chunk.clear();
-        if self.total.is_multiple_of(SYNC_LEN) {
-            self.file.sync_data()?;
-        }
         Ok(())
     }
 }
 
-impl Write for SnapshotWriter {
+impl<W: Write> Write for Encoder<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.chunk.len() == CHUNK_LEN {
             self.put_chunk()?;
         }
         let len = bytes.len().min(CHUNK_LEN - self.chunk.len());
         self.chunk.extend_from_slice(&bytes[..len]);
+        Ok(len)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Writes a snapshot. The file only becomes visible with [`finish`](Self::finish).
+#[derive(Debug)]
+pub(crate) struct SnapshotWriter {
+    /// Deleted on drop, unless the snapshot was finished.
+    temporary: Option<PathBuf>,
+    target: PathBuf,
+    encoder: Encoder<File>,
+}
+
+impl SnapshotWriter {
+    fn new(
+        target: PathBuf,
+        group: GroupId,
+        meta: &SnapshotMeta,
+    ) -> Result<SnapshotWriter, StorageError> {
+        let temporary = target.with_extension("new");
+        let io = |e| StorageError::io("write", &temporary, e);
+        let mut writer = SnapshotWriter {
+            temporary: Some(temporary.clone()),
+            target,
+            encoder: Encoder::new(File::create(&temporary).map_err(io)?),
+        };
+        writer.encoder.begin(group, meta).map_err(io)?;
+        Ok(writer)
+    }
+
+    /// Syncs the snapshot and renames it to its final name.
+    pub(crate) fn finish(mut self) -> Result<Snapshot, StorageError> {
+        let temporary = self.temporary.clone().expect("not finished yet");
+        let mut end = || -> io::Result<()> {
+            self.encoder.end()?;
+            self.encoder.out.sync_all()?;
+            fs::rename(&temporary, &self.target)
+        };
+        end().map_err(|e| StorageError::io("write", &temporary, e))?;
+        self.temporary = None;
+        sync_dir(self.target.parent().expect("a file has a directory"))?;
+        Snapshot::open(&self.target)
+    }
+}
+
+impl Write for SnapshotWriter {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let before = self.encoder.total;
+        let len = self.encoder.write(bytes)?;
+        if self.encoder.total / SYNC_LEN > before / SYNC_LEN {
+            self.encoder.out.sync_data()?;
+        }
         Ok(len)
     }
 

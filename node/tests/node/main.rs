@@ -1,6 +1,7 @@
 //! Tests of real nodes: processes on the loopback interface that are killed, stopped and restarted.
 
 mod admin;
+mod backups;
 mod cluster;
 mod damage;
 mod disks;

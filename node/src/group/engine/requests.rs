@@ -6,7 +6,7 @@ use raft::{Change, MembershipChange, NodeId, Position};
 use super::Engine;
 use crate::config::ReadMode;
 use crate::group::peer_request::{PeerRequest, Waiter};
-use crate::group::{AdminCommand, ClientRequest, Failure, Forward, GroupId, Reply};
+use crate::group::{AdminCommand, Checkpoint, ClientRequest, Failure, Forward, GroupId, Reply};
 use crate::state_machine::{Answer, Command};
 use crate::transport;
 
@@ -58,7 +58,19 @@ impl Engine {
                 reply,
             } => self.read(group, mode, forward, reply),
             ClientRequest::Status { reply } => drop(reply.send(self.status())),
+            ClientRequest::Checkpoint { reply } => drop(reply.send(self.checkpoint())),
         }
+    }
+
+    fn checkpoint(&self) -> Option<Checkpoint> {
+        let groups = self.replicas.iter().map(|replica| {
+            let state = replica.shared.state.read().clone();
+            Some((replica.raft.snapshot_meta(state.applied())?, state))
+        });
+        Some(Checkpoint {
+            identity: self.identity.clone(),
+            groups: groups.collect::<Option<_>>()?,
+        })
     }
 
     fn propose(&mut self, group: GroupId, command: BytesMut, waiter: Waiter<Answer>) {

@@ -4,7 +4,8 @@
 //! left in it. Overwriting allocated blocks is faster than appending, because `fdatasync` needs no
 //! journal commit: it took about two thirds of the time on the disks measured.
 
-use super::record;
+use super::record::{self, BatchEncoder, Record};
+use crate::encoding::GroupId;
 use crate::storage::error::StorageError;
 use crate::storage::file::{list_files, open_or_create, sync_dir};
 use std::fs::{self, File, OpenOptions};
@@ -104,6 +105,16 @@ fn header(sequence: u64) -> Vec<u8> {
     let crc = crc32c::crc32c(&header[..20]);
     header[20..24].copy_from_slice(&crc.to_le_bytes());
     header
+}
+
+/// The contents of a first segment that has only these records, and is sealed.
+pub(crate) fn encode_first(records: &[(GroupId, Record)]) -> Vec<u8> {
+    let mut batch = BatchEncoder::new(Vec::new(), 1, 1);
+    for (group, record) in records {
+        batch.push(*group, record);
+    }
+    batch.push(0, &Record::Sealed);
+    [&header(1)[..HEADER_LEN as usize], &batch.finish().0].concat()
 }
 
 /// The format version in a segment's header, or 0 if there is no header.
