@@ -15,6 +15,8 @@ use raft::{NodeId, Priority};
 use crate::bugs::Bugs;
 use crate::lineage::Lineage;
 
+pub(crate) const SEGMENT_BYTES_MIN: u64 = 16 << 10;
+
 /// Flags of `ordeal-node serve`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Config {
@@ -126,7 +128,7 @@ pub(crate) struct Limits {
     pub(crate) log_bytes_max: usize,
     /// Size of a file of the log; a request body can have about a quarter of it. Give all nodes the
     /// same size. A log that has larger files keeps their size
-    #[arg(long, value_name = "BYTES", default_value_t = 16 << 20, value_parser = clap::value_parser!(u64).range(16 << 10..=16 << 20))]
+    #[arg(long, value_name = "BYTES", default_value_t = 16 << 20, value_parser = clap::value_parser!(u64).range(SEGMENT_BYTES_MIN..=16 << 20))]
     pub(crate) segment_bytes: u64,
     /// Maximum size of a request body
     #[arg(long, value_name = "BYTES", default_value_t = 1 << 20)]

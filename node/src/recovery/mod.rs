@@ -19,7 +19,7 @@ use std::sync::mpsc;
 use anyhow::{Context as _, ensure};
 use raft::{Entry, Index, NodeId, Payload, Restored, SnapshotMeta};
 
-use crate::config::Member;
+use crate::config::{Member, SEGMENT_BYTES_MIN};
 use crate::encoding::GroupId;
 use crate::group::{apply_entry, load_snapshot};
 use crate::lineage::Lineage;
@@ -69,7 +69,12 @@ pub(crate) fn recover(
     start: Index,
 ) -> anyhow::Result<()> {
     let node = identity.node;
-    let storage = Storage::open(dir, &identity.cluster, node, WalOptions::default())?;
+    // A log keeps the length of its largest segment, so more would override the node's setting.
+    let options = WalOptions {
+        segment_len: SEGMENT_BYTES_MIN,
+        ..WalOptions::default()
+    };
+    let storage = Storage::open(dir, &identity.cluster, node, options)?;
     let mut appends = BTreeMap::new();
     for (group, restored) in &storage.restored {
         appends.insert(*group, only_voter(node, member, restored, start)?);

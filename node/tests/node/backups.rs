@@ -42,6 +42,11 @@ async fn a_backup_has_the_writes_before_it_and_starts_only_as_a_new_cluster() {
     assert!(cluster.log(2).contains("is a backup"));
     assert!(cluster.run_offline("recover", 2, &["--yes"]).0);
     cluster.start_node(2);
+    // The entry is larger than the segments that the recovery has left.
+    cluster.put(2, "new", &*large).await;
+    cluster.kill(2);
+    cluster.start_node(2);
+    assert!(cluster.get(2, "new").await == Some(json!(large)));
     for key in 0..41 {
         let expected = (key < 40).then(|| json!(large));
         assert!(
