@@ -53,7 +53,7 @@ pub fn main() -> ExitCode {
         }),
         ["shutdown", system] => boot::stop(system),
         // The processes that the agent starts for itself.
-        ["parent", pidfile] => parent::run(pidfile),
+        ["parent", pidfile] => parent::run(pidfile, boot::is_meant_to_run),
         ["container", pidfile] => container::run(pidfile),
         ["become", pidfile] => return parent::become_daemon(pidfile, || join_clock(socket)).into(),
         ["watchdog", tag, patience] => watchdog::run(tag, patience),

@@ -51,6 +51,7 @@ const HANDLERS: &[Handler] = &[
     handler::<facts::AskIncarnation>(),
     handler::<facts::Connect>(),
     handler::<facts::ExamineNode>(),
+    handler::<facts::ExamineProcesses>(),
     handler::<facts::FindFirewall>(),
     handler::<facts::FindMissing>(),
     handler::<facts::InspectDisk>(),

@@ -38,14 +38,6 @@ impl Pidfile {
         self.is_of_system() && std::env::var_os("ORDEAL_CONTAINER").is_some()
     }
 
-    pub(super) fn halt_container(&self) -> Result<()> {
-        if self.is_container() {
-            paths::append(&self.file("halt"), "")
-        } else {
-            Ok(())
-        }
-    }
-
     /// Sends the signal with which the image wants to be stopped. Returns false if the daemon is no container.
     pub(super) fn signal_container(&self, first: Process) -> Result<bool> {
         let Some(signal) = paths::lines(&self.file("signal"))?.pop() else {

@@ -69,6 +69,15 @@ impl Family {
             .collect()
     }
 
+    /// Returns true if there were any processes.
+    pub(super) fn kill(&mut self) -> bool {
+        let frozen = self.freeze();
+        for process in &frozen {
+            process.signal(Signal::KILL);
+        }
+        !frozen.is_empty()
+    }
+
     /// Suspends all processes, until no new ones appear.
     pub(super) fn freeze(&mut self) -> Vec<Process> {
         let mut frozen = Vec::new();

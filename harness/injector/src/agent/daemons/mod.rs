@@ -10,6 +10,7 @@ pub(crate) mod login;
 pub(crate) mod parent;
 mod pidfile;
 mod records;
+mod restarts;
 mod starting;
 mod stopping;
 

@@ -5,12 +5,14 @@ use std::io::{self, ErrorKind, Write};
 use std::os::fd::AsFd;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{ExitStatus, Stdio};
+use std::time::Instant;
 
 use anyhow::{Context, Result};
-use rustix::process::{self as unix, Resource, Signal, WaitOptions, getrlimit, setrlimit};
+use rustix::process::{self as unix, Resource, WaitOptions, getrlimit, setrlimit};
 
 use super::family::Family;
 use super::pidfile::Pidfile;
+use super::restarts::is_worth_a_restart;
 use crate::agent::OWN_PROGRAM;
 use crate::agent::host::processes::Process;
 use crate::agent::host::{bell, paths, tools, volatile};
@@ -48,8 +50,11 @@ pub(super) fn supervise(daemon: &Pidfile, wait: impl FnOnce() -> Result<()>) -> 
     done.inspect_err(|error| report(&format!("{error:#}")))
 }
 
-pub(crate) fn run(pidfile: &str) -> Result<()> {
+/// `is_meant_to_run` says whether a system's daemon is restarted after a crash.
+pub(crate) fn run(pidfile: &str, is_meant_to_run: fn(&str) -> Result<bool>) -> Result<()> {
     let daemon = Pidfile::new(pidfile);
+    let started = Instant::now();
+    let mut crashed = None;
     supervise(&daemon, || {
         let (log, ..) = daemon.command()?;
         let from = daemon.record_start(&log)?;
@@ -65,7 +70,7 @@ pub(crate) fn run(pidfile: &str) -> Result<()> {
         release_agent()?;
         let status = reap_until(process)?;
         let is_expected = daemon.was_told(process, code_of(status));
-        let line = if status.success() && !is_expected && kill_orphans(&daemon) {
+        let line = if status.success() && !is_expected && Family::adopted(&daemon).kill() {
             Some(FORKED.to_owned())
         } else {
             last_words(status)
@@ -76,9 +81,14 @@ pub(crate) fn run(pidfile: &str) -> Result<()> {
         }
         if !is_expected {
             daemon.record_exit(code_of(status), from..paths::size(&log))?;
+            crashed = is_worth_a_restart(code_of(status)).then_some(process);
         }
         Ok(())
-    })
+    })?;
+    match crashed.filter(|_| daemon.is_of_system()) {
+        Some(process) => daemon.restart_after_crash(process, started.elapsed(), is_meant_to_run),
+        None => Ok(()),
+    }
 }
 
 /// Waits for the daemon, and meanwhile for the orphans of its children.
@@ -89,15 +99,6 @@ fn reap_until(daemon: Process) -> Result<ExitStatus> {
             return Ok(ExitStatus::from_raw(status.as_raw()));
         }
     }
-}
-
-/// Returns whether the daemon had left any.
-fn kill_orphans(daemon: &Pidfile) -> bool {
-    let orphans = Family::adopted(daemon).freeze();
-    for orphan in &orphans {
-        orphan.signal(Signal::KILL);
-    }
-    !orphans.is_empty()
 }
 
 /// As in a shell: 128 plus the number of a signal.

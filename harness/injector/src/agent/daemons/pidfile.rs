@@ -8,6 +8,8 @@
 //! | `PIDFILE.told` | the process that is being stopped, and the only exit code that this explains, if there is one |
 //! | `PIDFILE.exits` | the code of each exit that nobody asked for |
 //! | `PIDFILE.spans` | for each of these: its index, the size of the log at the start and at the end, and the uptime in ms |
+//! | `PIDFILE.halt` | exists from a stop or a kill to the next start, and prevents restarts |
+//! | `PIDFILE.restarts` | the number of restarts after crashes |
 //! | `PIDFILE.launcher` | exists if it is to run on the virtual clock |
 //! | `starts` | for each start on the host: the daemon's exits so far, the size of its log, and its pidfile |
 //!

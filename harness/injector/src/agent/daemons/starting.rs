@@ -26,6 +26,12 @@ impl Pidfile {
             return Ok(State::Running(first.pid as u32));
         }
         self.record_unseen_exit()?;
+        paths::remove(&self.file("restarts"))?;
+        self.launch(command, &turn)
+    }
+
+    /// Starts a daemon that is known not to run.
+    pub(super) fn launch(&self, command: &[String], turn: &FileLock) -> Result<State> {
         let [log, folder, _, ..] = command else {
             bail!("the daemon was never started on this host");
         };
@@ -43,7 +49,7 @@ impl Pidfile {
         [self.path(), &self.file("halt")]
             .into_iter()
             .try_for_each(paths::remove)?;
-        self.start_parent(&turn, &log)
+        self.start_parent(turn, &log)
     }
 
     /// Starts all parts with their previous commands.

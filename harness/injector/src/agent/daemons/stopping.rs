@@ -19,11 +19,13 @@ impl Pidfile {
     pub(crate) fn signal(&self, signal: DaemonSignal) -> Result<State> {
         self.on_parts(signal == DaemonSignal::Resume, &|part| {
             let ends = matches!(signal, DaemonSignal::Kill | DaemonSignal::Stop(_));
-            let _turn = (ends && paths::parent(part.path()).is_dir())
+            let turn = (ends && paths::parent(part.path()).is_dir())
                 .then(|| part.take_turn(true))
                 .transpose()?;
+            if turn.is_some() && (part.is_of_system() || part.is_container()) {
+                paths::append(&part.file("halt"), "")?;
+            }
             if ends {
-                part.halt_container()?;
                 part.await_parent()?;
             }
             match (signal, part.running().as_ref().map(Process::of)) {

@@ -166,6 +166,9 @@ pub struct NodeMeasures {
     /// Of the whole daemon, and then of each role. None if it was never deployed.
     pub states: Vec<Option<State>>,
     pub data_bytes: u64,
+    /// On the fullest disk of a data folder.
+    pub free_bytes: Option<u64>,
+    pub restarts: u64,
     pub uptime: Option<Duration>,
     pub set_aside: Vec<String>,
     /// The time since the Unix epoch, halfway through the request.
@@ -207,18 +210,22 @@ impl Request for MeasureNode {
                 .iter()
                 .map(|role| format!("{}@{role}", self.system)),
         );
-        let process = Pidfile::named(&self.system)
-            .parts()?
-            .last()
-            .and_then(Pidfile::running);
+        let parts = Pidfile::named(&self.system).parts()?;
+        // A folder may not exist yet.
+        let disks = self.data.iter().flat_map(statvfs);
         Ok(NodeMeasures {
             states: names.map(|it| state(&it)).collect::<Result<_>>()?,
             data_bytes: sizes.values().sum(),
-            uptime: process.map(|it| {
-                host::uptime().saturating_sub(Duration::from_millis(
-                    it.starttime * 1000 / procfs::ticks_per_second(),
-                ))
-            }),
+            free_bytes: disks.map(|disk| disk.f_bavail * disk.f_frsize).min(),
+            restarts: parts
+                .iter()
+                .map(|part| Ok(part.restarts()?.total))
+                .sum::<Result<_>>()?,
+            uptime: parts
+                .last()
+                .and_then(Pidfile::running)
+                .as_ref()
+                .map(super::running::uptime),
             set_aside,
             clock: (began + host::unix_time()) / 2,
         })

@@ -5,6 +5,7 @@ mod disks;
 mod fitness;
 mod network;
 mod ports;
+mod running;
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -21,6 +22,7 @@ pub use disks::{InspectDisk, Ownership};
 pub use fitness::{Equipment, FindMissing, Fitness, SurveyEquipment, TryHost};
 pub use network::{HostAddresses, HostSockets, Protocol, Socket, SurveyAddresses, SurveySockets};
 pub use ports::{Connect, FindFirewall, Firewall, Listen, Listeners, Reach};
+pub use running::{ExamineProcesses, RunningProcess};
 
 use super::host::{self, paths, processes};
 use crate::agent::{Effect, Exchange, Request};

@@ -1,4 +1,4 @@
-//! Starts the daemons of an operated cluster when their host boots.
+//! Starts the daemons of an operated cluster when their host boots, and decides which come back after a crash.
 //!
 //! Units stay on hosts, so every later agent must know the commands `boot SYSTEM` and `shutdown SYSTEM`.
 
@@ -15,6 +15,7 @@ use crate::agent::{Effect, Exchange, Request};
 use crate::agent::{PATH, PROGRAM_PATH, installation};
 
 const UNITS: &str = "/etc/systemd/system";
+const ENABLED: &str = "multi-user.target.wants";
 
 /// Installs and enables the unit of a system and has its logs rotated, or disables the unit. Does nothing without systemd, or
 /// without a record of the cluster.
@@ -34,15 +35,8 @@ impl Request for SetUnit {
         if !Path::new("/run/systemd/system").is_dir() || !record_of(&self.system).exists() {
             return Ok(());
         }
-        let plain = self.system.bytes().map(|it| {
-            if it.is_ascii_alphanumeric() || b".-".contains(&it) {
-                char::from(it)
-            } else {
-                '_'
-            }
-        });
-        let name = format!("ordeal-{}.service", plain.collect::<String>());
-        let wanted = Path::new(UNITS).join("multi-user.target.wants");
+        let name = unit_name(&self.system);
+        let wanted = Path::new(UNITS).join(ENABLED);
         if self.is_enabled {
             self.write(&name)?;
             paths::create_folder(&wanted)?;
@@ -56,6 +50,17 @@ impl Request for SetUnit {
         }
         paths::sync(&wanted)
     }
+}
+
+fn unit_name(system: &str) -> String {
+    let plain = system.bytes().map(|it| {
+        if it.is_ascii_alphanumeric() || b".-".contains(&it) {
+            char::from(it)
+        } else {
+            '_'
+        }
+    });
+    format!("ordeal-{}.service", plain.collect::<String>())
 }
 
 /// One word of a unit file.
@@ -138,22 +143,34 @@ impl SetUnit {
     }
 }
 
+/// Nodes without data could found a new cluster.
+fn has_lost_data(system: &str) -> Result<bool> {
+    let folders = paths::lines(&clusters(&format!("{system}.data")))?;
+    let mut contents = folders.iter().flat_map(|it| paths::contents(it.as_ref()));
+    Ok(!folders.is_empty() && contents.all(|it| it.is_empty()))
+}
+
+/// True if a boot would start the system.
+pub(crate) fn is_meant_to_run(system: &str) -> Result<bool> {
+    let is_enabled = Path::new(UNITS)
+        .join(ENABLED)
+        .join(unit_name(system))
+        .is_symlink();
+    Ok(is_enabled
+        && record_of(system).exists()
+        && Pidfile::named(system).is_deployed()?
+        && !has_lost_data(system)?)
+}
+
 /// Returns the reason if the system is not to start.
 pub(crate) fn start(system: &str) -> Result<Option<&'static str>> {
-    let folders = paths::lines(&clusters(&format!("{system}.data")))?;
     if !record_of(system).exists() {
         return Ok(Some("a test run has replaced its cluster"));
     } else if std::fs::remove_file(record_of(system).with_extension("held")).is_ok() {
         return Ok(Some(
             "a fault has rebooted the host, and starts it when it is healed",
         ));
-    } else if !folders.is_empty()
-        && folders
-            .iter()
-            .flat_map(|it| paths::contents(it.as_ref()))
-            .all(|it| it.is_empty())
-    {
-        // Nodes without data could found a new cluster.
+    } else if has_lost_data(system)? {
         return Ok(Some("its data is gone"));
     }
     let whole = Pidfile::named(system);
