@@ -14,6 +14,13 @@ daemon:
     - --cert-file=/var/lib/ordeal/tls/node.pem
     - --key-file=/var/lib/ordeal/tls/node.key
 
+backup:
+  save:
+    - ...
+    - --cacert=/var/lib/ordeal/tls/authority.pem
+    - --cert=/var/lib/ordeal/tls/node.pem
+    - --key=/var/lib/ordeal/tls/node.key
+
 client:
   http: {address: "https://{{ node.address }}:{{ client_port }}"}
 

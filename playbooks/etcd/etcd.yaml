@@ -173,6 +173,45 @@ members:
   learners-max: 1
   again: "'in sync' in text or 'started members' in text"
 
+# Needs etcdctl on the hosts, and from 3.5 on etcdutl. Debian has them in `etcd-client`.
+backup:
+  save:
+    - env
+    - &tools "PATH={{ sources.etcd ~ '/bin:' if sources.etcd else '' }}/usr/local/bin:/usr/bin:/bin"
+    - sh
+    - -ec
+    - |
+      command -v etcdctl >/dev/null || { echo "etcdctl is missing; on Debian, install etcd-client" >&2; exit 1; }
+      etcdctl snapshot save "$0" "$@" >&2
+    - "{{ file }}"
+    - --endpoints={{ node.address }}:{{ client_port }}
+  verify:                       # only a restore checks the snapshot's hash
+    - env
+    - *tools
+    - sh
+    - -ec
+    - '"$(command -v etcdutl || echo etcdctl)" snapshot restore "$0" --data-dir="$0.trial" >&2'
+    - "{{ file }}"
+  restore:                      # revisions continue at the time in microseconds, and the cluster gets a new ID
+    - env
+    - *tools
+    - sh
+    - -ec
+    - |
+      tool=$(command -v etcdutl || echo etcdctl) now=$(date +%s)000000
+      revision=$("$tool" snapshot status "$0" -w fields | sed -n 's/^"Revision" : //p')
+      if "$tool" snapshot restore --help | grep -q bump-revision; then
+        set -- "$@" --mark-compacted --bump-revision=$((now - revision))
+      else
+        echo "warning: $tool has no --bump-revision, so revisions after $revision are issued again; restart all clients"
+      fi
+      "$tool" snapshot restore "$0" --data-dir="$0.new" --initial-cluster-token="$now" "$@" >&2
+      mv "$0.new/member" /var/lib/ordeal/etcd/
+    - "{{ file }}"
+    - --name={{ node.name }}
+    - --initial-cluster={{ node.name }}=http://{{ node.peer_address }}:{{ peer_port }}
+    - --initial-advertise-peer-urls=http://{{ node.peer_address }}:{{ peer_port }}
+
 chores:
   compact:                      # ends the watches that are behind
     - {method: POST, path: /v3/maintenance/status, body: "{}"}

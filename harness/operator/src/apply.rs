@@ -144,6 +144,9 @@ impl Job<'_> {
             self.operator.read_disks(&mut seen, DISK_TIMEOUT).await;
             self.examine_programs(&mut seen).await?;
         }
+        if let Wish::Backup { .. } = wish {
+            self.examine_sources(&mut seen).await;
+        }
         if let Wish::Restart(Renewal::Parameters(changes), _) = wish {
             self.predict_candidates(changes, &mut seen);
         }
@@ -354,7 +357,9 @@ impl Job<'_> {
             Step::Lead { group, node } => self.transfer(Some(*group as u64), node).await?,
             Step::Relocate(node) => self.relocate(node).await?,
             Step::Readdress(node) => self.readdress(node).await?,
-            Step::Backup { file, node } => self.back_up(file, node, lock, effects).await?,
+            Step::Backup { file, node, pauses } => {
+                self.back_up(file, node, *pauses, lock, effects).await?;
+            }
             Step::Restore { node, others, .. } => self.restore(node, others, now, effects).await?,
             Step::Recover { node, others } => self.recover(node, others, now, effects).await?,
         }

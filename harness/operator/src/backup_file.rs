@@ -1,16 +1,18 @@
 //! The file of a backup.
 //!
 //! It is a gzip file with two members. The first is empty, and its comment is
-//! `ordeal backup VERSION DIGEST MANIFEST`. The second is a tar archive of the node's data folder. So
-//! `tar -xzf` unpacks a backup like any other archive.
+//! `ordeal backup VERSION DIGEST MANIFEST`. The second is a tar archive of the node's data folder, or of
+//! what `backup.save` of its system file has written. So `tar -xzf` unpacks a backup like any other archive.
 //!
 //! A backup of version 1 has only the archive, and its manifest is a second file, `FILE.json`.
 
-use std::fs;
-use std::io::{self, Write};
+use std::fs::{self, File};
+use std::io::{self, BufRead as _, BufReader, Read as _, Seek as _, SeekFrom};
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use ordeal_control::digest::sha256;
+use ordeal_injector::agent::files;
 use serde::{Deserialize, Serialize};
 use tempfile::NamedTempFile;
 
@@ -22,6 +24,8 @@ const START: &[u8] = b"\x1f\x8b\x08\x10\0\0\0\0\0\x03ordeal backup ";
 /// What follows the zero that ends the comment: an empty block, its checksum and its length.
 const EMPTY_CONTENT: &[u8] = b"\x03\0\0\0\0\0\0\0\0\0";
 
+const COMMENT_BYTES_MAX: u64 = 16 << 20;
+
 /// The description of a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
@@ -29,6 +33,9 @@ pub struct Manifest {
     /// The identity of that cluster. A restored one gets another.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) lineage: Option<String>,
+    /// The system whose `backup.save` has made the copy. None for the data folder of `ordeal-node`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub system: Option<String>,
     /// The node that was copied. The backup can only be restored to a host with this number.
     pub node: u64,
     /// Each group's commit index when the backup began.
@@ -43,12 +50,27 @@ pub struct Manifest {
 }
 
 impl Manifest {
-    fn describing(self, content: &[u8]) -> Self {
-        Self {
-            bytes: content.len() as u64,
-            sha256: sha256(content),
-            ..self
-        }
+    /// The same, with the size and the digest of a file from an offset on.
+    fn describing(&self, mut file: &File, offset: u64) -> io::Result<Self> {
+        file.seek(SeekFrom::Start(offset))?;
+        Ok(Self {
+            sha256: files::sha256(&mut file)?,
+            bytes: file.stream_position()? - offset,
+            ..self.clone()
+        })
+    }
+
+    /// The first member of the file. Its length does not depend on the archive, so it can be written last.
+    fn header(&self) -> io::Result<Vec<u8>> {
+        let longest = Self {
+            bytes: u64::MAX,
+            sha256: sha256(&[]),
+            ..self.clone()
+        };
+        let mut json = serde_json::to_vec(self)?;
+        json.resize(serde_json::to_vec(&longest)?.len(), b' ');
+        let words = format!("{VERSION} {} ", sha256(&json));
+        Ok([START, words.as_bytes(), &json, b"\0", EMPTY_CONTENT].concat())
     }
 }
 
@@ -67,37 +89,59 @@ pub enum BackupError {
 /// A backup whose digest is correct.
 #[derive(Debug)]
 pub struct Backup {
-    /// The data folder, as `tar -czf` packs it.
-    pub archive: Vec<u8>,
+    content: File,
+    archive_offset: u64,
     pub manifest: Manifest,
 }
 
 impl Backup {
     pub fn read(file: &Path) -> Result<Self, BackupError> {
-        let mut content = fs::read(file).map_err(|source| BackupError::Unreadable {
+        let unreadable = |source| BackupError::Unreadable {
             file: file.to_owned(),
             source,
-        })?;
-        let (manifest, archive) = match content.strip_prefix(START) {
-            Some(rest) => split(file, rest)?,
-            None => (separate_manifest(file)?, &content[..]),
         };
-        if sha256(archive) != manifest.sha256 {
+        let content = File::open(file).map_err(unreadable)?;
+        let header = read_header(&content).map_err(unreadable)?;
+        let (recorded, archive_offset) = match header.strip_prefix(START) {
+            Some(rest) => (parse_header(file, rest)?, header.len() as u64),
+            None => (separate_manifest(file)?, 0),
+        };
+        let found = recorded
+            .describing(&content, archive_offset)
+            .map_err(unreadable)?;
+        if found.sha256 != recorded.sha256 {
             let (file, why) = (file.to_owned(), "its digest differs from the recorded one");
             return Err(BackupError::Damaged { file, why });
         }
-        let start = content.len() - archive.len();
-        let manifest = manifest.describing(&content);
-        content.drain(..start);
         Ok(Self {
-            archive: content,
-            manifest,
+            manifest: recorded.describing(&content, 0).map_err(unreadable)?,
+            content,
+            archive_offset,
         })
+    }
+
+    /// The file at the start of the archive, as `tar -czf` packs it. All results share one position.
+    pub(crate) fn archive(&self) -> io::Result<File> {
+        let mut file = self.content.try_clone()?;
+        file.seek(SeekFrom::Start(self.archive_offset))?;
+        Ok(file)
     }
 }
 
-/// Splits what follows [`START`] into the manifest and the archive.
-fn split<'a>(file: &Path, rest: &'a [u8]) -> Result<(Manifest, &'a [u8]), BackupError> {
+/// The bytes that are the first member, if the file begins with [`START`].
+fn read_header(file: &File) -> io::Result<Vec<u8>> {
+    let input = &mut BufReader::new(file);
+    let mut header = Vec::new();
+    input.take(START.len() as u64).read_to_end(&mut header)?;
+    input.take(COMMENT_BYTES_MAX).read_until(0, &mut header)?;
+    input
+        .take(EMPTY_CONTENT.len() as u64)
+        .read_to_end(&mut header)?;
+    Ok(header)
+}
+
+/// `rest` follows [`START`].
+fn parse_header(file: &Path, rest: &[u8]) -> Result<Manifest, BackupError> {
     let damaged = || BackupError::Damaged {
         file: file.to_owned(),
         why: "its manifest cannot be read",
@@ -106,10 +150,10 @@ fn split<'a>(file: &Path, rest: &'a [u8]) -> Result<(Manifest, &'a [u8]), Backup
     let (comment, rest) = rest.split_at(end.ok_or_else(damaged)?);
     let comment = str::from_utf8(comment).map_err(|_| damaged())?;
     match comment.splitn(3, ' ').collect::<Vec<_>>()[..] {
-        [VERSION, digest, json] if digest == sha256(json.as_bytes()) => {
-            let archive = rest[1..].strip_prefix(EMPTY_CONTENT);
-            let manifest = serde_json::from_str(json).ok();
-            manifest.zip(archive).ok_or_else(damaged)
+        [VERSION, digest, json]
+            if digest == sha256(json.as_bytes()) && &rest[1..] == EMPTY_CONTENT =>
+        {
+            serde_json::from_str(json).map_err(|_| damaged())
         }
         [version, ..] if version != VERSION => {
             let (file, version) = (file.to_owned(), version.parse().map_err(|_| damaged())?);
@@ -156,19 +200,29 @@ impl NewBackup {
         Ok(Self { file, temporary })
     }
 
-    /// Writes the file durably. Returns the manifest with the size and the digest of the file.
-    pub(crate) fn finish(
-        mut self,
-        manifest: Manifest,
-        archive: &[u8],
-        overwrite: bool,
-    ) -> io::Result<Manifest> {
-        let manifest = manifest.describing(archive);
-        let json = serde_json::to_string(&manifest)?;
-        let comment = format!("{VERSION} {} {json}\0", sha256(json.as_bytes()));
-        let content = [START, comment.as_bytes(), EMPTY_CONTENT, archive].concat();
-        self.temporary.write_all(&content)?;
-        self.temporary.as_file().sync_all()?;
+    pub(crate) fn folder(&self) -> &Path {
+        self.file.parent().unwrap_or(&self.file)
+    }
+
+    /// The place for the archive.
+    pub(crate) fn begin(&self, manifest: &Manifest) -> io::Result<&File> {
+        let mut file = self.temporary.as_file();
+        file.seek(SeekFrom::Start(manifest.header()?.len() as u64))?;
+        Ok(file)
+    }
+
+    /// Adds the manifest and syncs the file. Returns its temporary path.
+    pub(crate) fn seal(&self, manifest: &Manifest) -> io::Result<&Path> {
+        let file = self.temporary.as_file();
+        let manifest = manifest.describing(file, manifest.header()?.len() as u64)?;
+        file.write_all_at(&manifest.header()?, 0)?;
+        file.sync_all()?;
+        Ok(self.temporary.path())
+    }
+
+    /// Gives the sealed file its name.
+    pub(crate) fn publish(self, overwrite: bool) -> io::Result<()> {
+        let folder = File::open(self.folder())?;
         let replaces_two_files = self.file.exists() && separate_manifest(&self.file).is_ok();
         if overwrite {
             self.temporary.persist(&self.file)?;
@@ -178,8 +232,7 @@ impl NewBackup {
         if replaces_two_files {
             fs::remove_file(manifest_file(&self.file))?;
         }
-        fs::File::open(self.file.parent().unwrap_or(&self.file))?.sync_all()?;
-        Ok(manifest.describing(&content))
+        folder.sync_all()
     }
 }
 
@@ -194,21 +247,29 @@ mod tests {
         serde_json::from_str(json).unwrap()
     }
 
-    fn write(file: &Path, overwrite: bool) -> io::Result<Manifest> {
-        NewBackup::create(file)?.finish(manifest(), b"abc", overwrite)
+    fn write(file: &Path, overwrite: bool) -> io::Result<()> {
+        let new = NewBackup::create(file)?;
+        io::Write::write_all(&mut new.begin(&manifest())?, b"abc")?;
+        new.seal(&manifest())?;
+        new.publish(overwrite)
     }
 
     #[test]
     fn every_changed_byte_and_every_truncation_is_noticed() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("b.tgz");
-        let written = write(&file, false).unwrap();
+        write(&file, false).unwrap();
         let (content, backup) = (fs::read(&file).unwrap(), Backup::read(&file).unwrap());
         assert_eq!(
-            (&backup.archive[..], &backup.manifest),
-            (&b"abc"[..], &written)
+            io::read_to_string(backup.archive().unwrap()).unwrap(),
+            "abc"
         );
-        assert_eq!(written.sha256, sha256(&content));
+        let expected = Manifest {
+            bytes: content.len() as u64,
+            sha256: sha256(&content),
+            ..manifest()
+        };
+        assert_eq!(backup.manifest, expected);
         for at in 0..content.len() {
             let mut changed = content.clone();
             changed[at] ^= 1;

@@ -1,7 +1,7 @@
-//! Lets nodes come back after a reboot, on hosts with systemd.
+//! Lets nodes come back after a reboot or a crash, on hosts with systemd.
 //!
-//! The unit only starts the daemon at boot, and never restarts it, so that kills and faults hold. It is enabled
-//! while the node is meant to run.
+//! The unit is enabled while the node is meant to run. It starts the daemon at boot. After a crash, the daemon's
+//! parent restarts it, because systemd could not tell a crash from a fault.
 
 use futures::future::join_all;
 use ordeal_control::cluster::{Host, Kind};

@@ -14,7 +14,7 @@ use ordeal_system::{ClusterTrust, Deployment, Node, Probes, System};
 use super::job::{Effects, Job};
 use super::plan::Snapshot;
 use super::raft_node::{joining_only, token_file};
-use super::record::{Entry, Parameters, Record};
+use super::record::{Entry, Parameters, Record, program_digests};
 use super::site::Recipe;
 use super::target::{find, remember_system, setup_of};
 use super::{Operator, founding};
@@ -111,6 +111,10 @@ impl Job<'_> {
             Probes::new(Arc::clone(system), Arc::clone(control)).map_err(anyhow::Error::msg)?;
         let started = async {
             deployment.install().await?;
+            for node in &system.nodes {
+                let programs = program_digests(control.host(&node.name), system, node).await?;
+                record.set_programs(node.id, programs);
+            }
             let daemons = deployment.daemons().clone();
             let formatting = daemons.iter().map(|(node, daemon)| {
                 founding::format(control.host(node), system, daemon, &record.cluster)
@@ -337,6 +341,7 @@ impl Job<'_> {
             let launched = deployment.launch(&[node]).await;
             deployment.adopt_all().await;
             launched?;
+            self.record_programs(operator.host(name)).await?;
             if now.system.has_members
                 && !system.starts_when_added()
                 && let Err(why) = wait_responding(operator, name).await

@@ -111,7 +111,8 @@ pub struct Taken {
     pub manifest: Manifest,
     /// The node that was copied.
     pub node: String,
-    pub paused_s: f64,
+    /// None if it has served meanwhile.
+    pub paused: Option<Duration>,
 }
 
 /// A cluster with a single voter, after a recovery or a restore.

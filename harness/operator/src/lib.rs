@@ -5,7 +5,7 @@
 //! command that changes something is a wish, which [`plan`] turns into steps or a refusal, and [`apply`]
 //! carries out. The modules that take the steps decide nothing about their safety.
 //!
-//! Everything works on any system that a YAML file describes, except that [`backup`], [`recover`] and
+//! Everything works on any system that a YAML file describes, except that [`recover`] and
 //! [`survivors`] need [`raft_node`].
 //!
 //! This crate is internal to `ordeal`: any release may change its API.
@@ -30,6 +30,7 @@ pub mod health;
 pub mod history;
 mod identity;
 pub mod job;
+mod logs;
 mod members;
 mod nodes;
 mod observe;

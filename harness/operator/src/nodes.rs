@@ -1,17 +1,14 @@
-//! Starts, stops, wipes and relocates nodes, and reads their logs.
+//! Starts, stops, wipes and relocates nodes.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use futures::future::{join_all, try_join_all};
 use ordeal_control::cluster::Host;
 use ordeal_control::daemon::Daemon;
-use ordeal_injector::agent::files::Extent;
 
 use super::daemons::Verb;
 use super::job::{DaemonReport, Effects, Event, Job, SetAside};
 use super::plan::Snapshot;
-use super::target::hosts;
 
 impl Job<'_> {
     /// Performs an action on the daemons of some nodes.
@@ -140,47 +137,6 @@ impl Job<'_> {
             .write_certificate(session, operator.node(host))
             .await?;
         Ok(daemon.register(session).await?)
-    }
-
-    /// The last lines of the nodes' logs. Without names, hosts without a log are left out.
-    pub async fn logs(
-        &self,
-        nodes: &[String],
-        lines: u32,
-    ) -> anyhow::Result<BTreeMap<String, String>> {
-        let mut chosen = hosts(self.operator.cluster, nodes)?;
-        if chosen.is_empty() {
-            chosen.extend(&self.operator.cluster.hosts);
-        }
-        let log = async |host: &Host| -> anyhow::Result<Vec<(String, String)>> {
-            let (daemon, mut logs) = (self.operator.daemon(host).await?, Vec::new());
-            for (name, path) in daemon.logs(&host.name) {
-                let end = self
-                    .operator
-                    .session(host)?
-                    .read_file(path, Extent::LastLines(lines as usize))
-                    .await?;
-                logs.push((
-                    name,
-                    end.ok_or_else(|| anyhow::anyhow!("{} has no {path}", host.name))?,
-                ));
-            }
-            Ok(logs)
-        };
-        let mut logs = BTreeMap::new();
-        let mut problem = None;
-        let fetched = join_all(chosen.iter().map(|host| log(host))).await;
-        for log in fetched {
-            match log {
-                Ok(own) => logs.extend(own),
-                Err(error) if nodes.is_empty() => problem = Some(error),
-                Err(error) => return Err(error),
-            }
-        }
-        if let (true, Some(problem)) = (logs.is_empty(), problem) {
-            return Err(problem);
-        }
-        Ok(logs)
     }
 }
 

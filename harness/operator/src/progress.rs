@@ -130,6 +130,7 @@ impl Progress<'_> {
                 nodes.join(", ")
             ),
             Step::Found(_) => "the deployment is incomplete, and old data may be gone".into(),
+            Step::Backup { pauses: false, .. } => "no backup was written".into(),
             Step::Backup { node, .. } => {
                 format!("no backup was written, and {node} is paused until its data is packed")
             }

@@ -9,10 +9,10 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow, bail};
 use futures::future::join_all;
 use http::Method;
-use http::header::{CONTENT_TYPE, HeaderValue};
+use http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use ordeal_control::daemon::Daemon;
 use ordeal_store::exit::UsageError;
-use ordeal_system::http::{Address, ask};
+use ordeal_system::http::{Address, Download, ask};
 use ordeal_system::{Node, System};
 use serde::Deserialize;
 use serde_json::Value;
@@ -20,6 +20,9 @@ use serde_json::Value;
 const TIMEOUT: Duration = Duration::from_secs(15);
 /// A node that takes longer to report its status is treated as down.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A node measures its whole state before it sends the first byte of a backup.
+const BACKUP_SILENCE_MAX: Duration = Duration::from_secs(120);
 
 /// The exit code of `ordeal-node` for a flag that its release lacks.
 pub(super) const UNKNOWN_FLAG: i32 = 2;
@@ -326,9 +329,7 @@ impl RaftNode {
             let (name, http) = (&self.name, &self.http);
             format!("{name} does not respond at {http}; run `ordeal cluster status`")
         })?;
-        let body = serde_json::from_slice(&response.body)
-            .unwrap_or_else(|_| String::from_utf8_lossy(&response.body).into());
-        Ok((response.status, body))
+        Ok((response.status, json_or_text(&response.body)))
     }
 
     /// Commits a transaction that only reads a key, in the group of that key.
@@ -339,13 +340,41 @@ impl RaftNode {
             .await?
         {
             (200, _) => Ok(()),
-            (status, body) => {
-                let why = body["error"]["message"]
-                    .as_str()
-                    .map_or_else(|| body.to_string(), str::to_owned);
-                bail!("{} responded with status {status}: {why}", self.name)
-            }
+            (status, body) => Err(self.rejection(status, &body)),
         }
+    }
+
+    fn rejection(&self, status: u16, body: &Value) -> anyhow::Error {
+        let why = body["error"]["message"]
+            .as_str()
+            .map_or_else(|| body.to_string(), str::to_owned);
+        anyhow!("{} responded with status {status}: {why}", self.name)
+    }
+
+    /// False for the releases that lack the path `/backup`.
+    pub(super) async fn streams_backups(&self) -> anyhow::Result<bool> {
+        let asking = self.send_within(Method::OPTIONS, "/backup", None, STATUS_TIMEOUT);
+        Ok(asking.await?.0 != 404)
+    }
+
+    /// Begins to download a tar archive of the committed state.
+    pub(super) async fn backup(&self, token: Option<&str>) -> anyhow::Result<Download> {
+        let mut request = self
+            .address
+            .request("/backup")
+            .map_err(|why| anyhow!(why))?;
+        if let Some(token) = token {
+            request
+                .headers_mut()
+                .insert(AUTHORIZATION, format!("Bearer {token}").parse()?);
+        }
+        let download = Download::begin(&self.address, request, BACKUP_SILENCE_MAX).await;
+        let mut download = download.with_context(|| format!("{} does not respond", self.name))?;
+        if download.status == 200 {
+            return Ok(download);
+        }
+        let body = download.piece().await?.unwrap_or_default();
+        Err(self.rejection(download.status, &json_or_text(&body)))
     }
 
     /// The node's status.
@@ -357,6 +386,10 @@ impl RaftNode {
         }
         Ok(serde_json::from_value(body)?)
     }
+}
+
+fn json_or_text(body: &[u8]) -> Value {
+    serde_json::from_slice(body).unwrap_or_else(|_| String::from_utf8_lossy(body).into())
 }
 
 /// The path that lists the keys with a prefix. With an empty `after`, the list starts at the first.

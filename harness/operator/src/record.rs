@@ -7,9 +7,11 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use ordeal_control::{ControlError, Session};
 use ordeal_injector::agent::operated::SetRecord;
+use ordeal_system::{Node, System};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -90,6 +92,33 @@ pub struct Entry {
     /// The system that the node was set up with, if that is not the cluster's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) system: Option<Setup>,
+    /// The programs that Ordeal has installed on it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) programs: Digests,
+}
+
+/// SHA-256 digests by path.
+pub(super) type Digests = BTreeMap<String, String>;
+
+/// Reads the uploaded files that a node's commands name.
+pub(super) async fn program_digests(
+    session: &Session,
+    system: &Arc<System>,
+    node: &Node,
+) -> anyhow::Result<Digests> {
+    let daemon = system.daemon_of(node)?;
+    let mut digests = Digests::new();
+    for upload in system.uploads(node)? {
+        if daemon
+            .parts()
+            .iter()
+            .any(|(_, part)| part.argv.contains(&upload.to))
+        {
+            let digest = session.file_digest(&upload.to).await?;
+            digests.extend(digest.map(|digest| (upload.to, digest)));
+        }
+    }
+    Ok(digests)
 }
 
 /// The part of a node in a change of members that has not ended.
@@ -120,6 +149,7 @@ impl Entry {
             pending: None,
             parameters: Parameters::new(),
             system: None,
+            programs: Digests::new(),
         }
     }
 }
@@ -161,7 +191,8 @@ impl Record {
             .lineage
             .iter()
             .chain(&self.earlier_lineages)
-            .chain(&self.supersedes);
+            .chain(&self.supersedes)
+            .chain([&self.cluster]);
         known.any(|own| own == lineage)
     }
 
@@ -184,6 +215,12 @@ impl Record {
         self.nodes.retain(|other| other.id != entry.id);
         self.nodes.push(entry);
         self.nodes.sort_by_key(|entry| entry.id);
+    }
+
+    pub(super) fn set_programs(&mut self, id: u64, programs: Digests) {
+        if let Some(entry) = self.nodes.iter_mut().find(|entry| entry.id == id) {
+            entry.programs = programs;
+        }
     }
 
     /// Writes the record to the host of the node with this id.

@@ -92,6 +92,9 @@ impl Job<'_> {
     /// Notes which hosts have a program that would issue the old cluster's numbers again.
     pub(super) async fn examine_programs(&self, seen: &mut Snapshot) -> anyhow::Result<()> {
         let operator = self.operator;
+        if Installation::planned(&operator.system).is_err() {
+            return Ok(());
+        }
         for name in seen.nodes(|_, host| host.presence.is_deployed() && !host.is_known_foreign()) {
             let host = operator.host(&name);
             let program =

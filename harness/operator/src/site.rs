@@ -80,7 +80,7 @@ impl Recipe {
         let mut system =
             ordeal_system::compile(&self.source, &parameters, nodes).map_err(UsageError::wrap)?;
         check_parameters(&system.definition, &parameters).map_err(|(_, why)| UsageError(why))?;
-        // Earlier releases recorded the shipped system files without `health`, or without `health.stored`.
+        // Earlier releases recorded the shipped system files without `backup` and `health.stored`, or without all of `health`.
         if system
             .definition
             .health
@@ -92,6 +92,7 @@ impl Recipe {
             && present.text != self.source.text
             && let Ok(present) = ordeal_system::compile(&present, &parameters, system.nodes.clone())
         {
+            system.definition.backup = system.definition.backup.or(present.definition.backup);
             match (&mut system.definition.health, present.definition.health) {
                 (Some(own), Some(present)) => own.stored = present.stored,
                 (own, present) => *own = own.take().or(present),

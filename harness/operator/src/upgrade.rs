@@ -10,6 +10,7 @@ use ordeal_injector::agent::files::FileChange;
 use ordeal_system::Deployment;
 
 use super::job::{Event, Job};
+use super::record::program_digests;
 use super::watch::Watch;
 
 /// Installs a program at `path`. Returns the path of a copy of the old one.
@@ -67,7 +68,7 @@ impl Job<'_> {
         let Err(why) = self.restart_watched(host, daemon, watch).await else {
             self.keep_previous(session, old, path).await?;
             self.record_lineage(name).await;
-            return Ok(());
+            return self.record_programs(host).await;
         };
         let why = format!("the new program does not work on {name}: {why:#}");
         let restored = async {
@@ -91,7 +92,23 @@ impl Job<'_> {
         let daemon = self.operator.daemon(host).await?;
         let path = self.uploaded_program(host, &daemon)?;
         let old = install(session, program, path).await?;
-        self.keep_previous(session, &old, path).await
+        self.keep_previous(session, &old, path).await?;
+        self.record_programs(host).await
+    }
+
+    /// Records the programs that a node has just got.
+    pub(super) async fn record_programs(&self, host: &Host) -> anyhow::Result<()> {
+        let operator = self.operator;
+        let programs = program_digests(
+            operator.session(host)?,
+            &operator.system,
+            operator.node(host),
+        )
+        .await?;
+        operator
+            .site
+            .edit(&host.name, |entry| entry.programs = programs);
+        operator.site.save().await
     }
 
     async fn keep_previous(&self, session: &Session, old: &str, path: &str) -> anyhow::Result<()> {

@@ -158,6 +158,12 @@ impl Job<'_> {
             self.keeps_running(host, daemon, watch.period).await?;
             commits().await?;
         }
+        let restarts = self.operator.facts(host).await.restarts;
+        ensure!(
+            restarts.context("its host does not answer")? == 0,
+            "it has crashed since its start; run `ordeal cluster logs {}`",
+            host.name
+        );
         Ok(())
     }
 

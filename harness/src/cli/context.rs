@@ -233,6 +233,11 @@ impl Context {
 
     /// Prints text to stdout. A closed pipe (`| head`) is not an error.
     pub fn print_text(&self, text: impl std::fmt::Display) -> anyhow::Result<()> {
+        self.print_to_reader(text).map(drop)
+    }
+
+    /// Like [`print_text`](Self::print_text). Returns false if the pipe is closed.
+    pub(super) fn print_to_reader(&self, text: impl std::fmt::Display) -> anyhow::Result<bool> {
         self.has_printed.store(true, Ordering::Relaxed);
         end_silence();
         let text = text.to_string();
@@ -247,7 +252,7 @@ impl Context {
             Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {
                 Err(error).context("cannot write to stdout")
             }
-            _ => Ok(()),
+            written => Ok(written.is_ok()),
         }
     }
 

@@ -52,7 +52,7 @@ pub(crate) fn unpack(
 }
 
 /// Unpacks a whole `.tar.gz`, and verifies its checksum.
-pub fn unpack_compressed(archive: &[u8], folder: &Path) -> io::Result<()> {
+pub fn unpack_compressed(archive: impl Read, folder: &Path) -> io::Result<()> {
     let mut decoder = MultiGzDecoder::new(archive);
     unpack(&mut decoder, folder, |_| true)?;
     io::copy(&mut decoder, &mut io::sink()).map(drop)
@@ -74,7 +74,7 @@ mod tests {
         let file = to.path().join("a.tar.gz");
         write(from.path(), &file).unwrap();
         let packed = fs::read(file).unwrap();
-        unpack_compressed(&packed, to.path()).unwrap();
+        unpack_compressed(&packed[..], to.path()).unwrap();
         let [before, after] = [&from, &to].map(|it| fs::read(it.path().join("log")).unwrap());
         assert!(before == after && to.path().join("link").is_symlink());
         assert!(unpack_compressed(&packed[..packed.len() - 4], to.path()).is_err());

@@ -37,6 +37,7 @@ pub use client::answer::{Answer, ClientFailure, Exchange, Outcome, Refusal, UNRE
 pub use client::program::{LocalProgram, Rendered, Turn};
 pub use client::{Client, Connection, sdk};
 pub use compile::{compile, has_parameter};
+pub use definition::backup::BackupDefinition;
 pub use definition::extends::{Bases, is_complete};
 pub use definition::find::find;
 pub use definition::parameters::check_parameters;

@@ -14,7 +14,7 @@ use serde::ser::SerializeStruct as _;
 use serde::{Deserialize, Serialize};
 
 use crate::definition::extends::{Bases, folder_of};
-use crate::definition::{Definition, Messages, Operation, Request, Starts};
+use crate::definition::{Argument, Definition, Messages, Operation, Request, Starts};
 use crate::former;
 use crate::gate::Gate;
 use crate::http::Address;
@@ -302,6 +302,17 @@ impl System {
             commands.push(command);
         }
         Ok(commands)
+    }
+
+    /// Renders a command of the section `backup`.
+    pub fn backup_command(
+        &self,
+        command: &[Argument],
+        node: &Node,
+        file: &str,
+    ) -> Result<Vec<String>, String> {
+        let context = minijinja::context! { file, ..self.node_context(node) };
+        self.engine.command(command, &context)
     }
 
     pub fn messages(&self) -> Result<&Messages, String> {

@@ -1,12 +1,13 @@
 //! The hosts know their cluster: a second operator needs nothing but SSH, and any inventory will do.
 
 use std::fmt::Write as _;
+use std::io::{BufRead as _, BufReader};
 use std::process::Command;
 
 use serde_json::json;
 
 use crate::support::{
-    Hosts, Lab, Run, assert_contains, built, has_root, install, repository, wait_until,
+    Hosts, Lab, Run, assert_contains, built, has_root, install, kill, repository, wait_until,
 };
 
 /// A command of an operator with an empty home folder. `inventory` has words such as `n1=11`: a name, and the
@@ -139,6 +140,23 @@ fn a_colleague_gets_the_program_parameters_certificates_and_token_from_the_hosts
     other("members set n1 n2 n3").exits(0);
     assert!(std::fs::read(hosts.path("n3", "/var/lib/ordeal/bin/special")).unwrap() == program);
     other("cluster backup b.tgz").exits(0);
+    assert!(!other("cluster health").exits(0).stdout.contains("served"));
+    let for_files = |script| {
+        let each = "cd /var/lib/ordeal; for it in tls/node.pem bin/special";
+        hosts
+            .sh("n3", &format!("{each}; do {script}; done"))
+            .exits(0);
+    };
+    for_files("cp -p $it $it.kept; rm $it; cp tls/authority.pem $it");
+    assert_contains(
+        &other("cluster health").exits(1).stdout,
+        &[
+            "is not the one that it serves",
+            "n3 differs from the record",
+            "n3 still runs another program",
+        ],
+    );
+    for_files("mv $it.kept $it");
     other("cluster configure --set http_port=7002").exits(64);
     assert_contains(
         &other("cluster configure n3 --set flags=--nonsense")
@@ -332,6 +350,36 @@ fn bringing_a_cluster_back_takes_the_runs_folder_and_spares_other_hosts() {
     assert!(lab.exec_ok("n1", &["test", "-e", older]));
 }
 
+fn only_a_crash_is_followed_by_a_restart(hosts: &Hosts) {
+    let crash = || hosts.sh_on_each("pkill -9 -x ordeal-node");
+    let status = || owner(hosts, "cluster status --json").exits(0).json()["nodes"][0].take();
+    let mut follower = owner(hosts, "cluster logs --follow --lines 1000").start();
+    let mut log = BufReader::new(follower.stdout.take().unwrap())
+        .lines()
+        .map(Result::unwrap);
+    for count in 1..=2 {
+        crash();
+        let line = format!("n1 | ordeal: the daemon has crashed, and is restarted in {count}s");
+        assert!(log.any(|it| it == line));
+        wait_for_success(owner(hosts, "kv put a 1"));
+        assert_eq!(status()["restarts"], count);
+    }
+    kill(&mut follower);
+    assert!(status()["free_bytes"].as_u64() > Some(0));
+    // This is the request that faults send too. It leaves the unit enabled.
+    for before in ["pkill -9 -x ordeal-node", ":"] {
+        hosts.sh_on_each(&format!(
+            "{before}; /opt/ordeal/ordeal-agent shutdown raft-node"
+        ));
+        wait_until("no parent is left", || {
+            hosts.sh("n1", "pgrep -x -r R,S,D ordeal-parent").code == Some(1)
+        });
+        assert_eq!(status()["daemon"], "stopped");
+        owner(hosts, "cluster start").exits(0);
+        assert_eq!(status()["restarts"], 0);
+    }
+}
+
 #[test]
 fn systemd_starts_a_node_at_boot_unless_it_was_stopped_or_has_no_data() {
     if !has_root() {
@@ -356,6 +404,7 @@ fn systemd_starts_a_node_at_boot_unless_it_was_stopped_or_has_no_data() {
     };
     owner(&hosts, "cluster deploy").exits(0);
     hosts.sh_on_each("pgrep -x -u ordeal-node ordeal-node");
+    only_a_crash_is_followed_by_a_restart(&hosts);
     assert!(starts_at_boot());
     owner(&hosts, "cluster stop").exits(0);
     assert!(!starts_at_boot());

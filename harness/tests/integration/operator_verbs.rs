@@ -228,7 +228,11 @@ fn a_backup_has_all_committed_data_and_founds_a_new_cluster() {
         return;
     };
     lab.ordeal("kv put before 1").exits(0);
+    // The quorum needs the node that is copied.
+    lab.ordeal("cluster stop n3").exits(0);
     lab.ordeal("cluster backup b.tgz --node n2").exits(0);
+    lab.ordeal("cluster backup b.tgz --node n2 --force")
+        .exits(0);
     // A backup is not overwritten.
     lab.ordeal("cluster backup b.tgz").exits(64);
     lab.ordeal("kv put after 2").exits(0);

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use ordeal_injector::agent::commands::{RunCommand, Termination};
-use tokio::io::{AsyncWrite, AsyncWriteExt, BufReader, duplex};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufReader, duplex};
 
 use super::channel::Channel;
 use super::link::{Streams, Unanswered};
@@ -102,7 +102,7 @@ impl Session {
     pub async fn attempt(&self, call: Call) -> Result<Output, ControlError> {
         let mut stdout = Vec::new();
         let output = self
-            .execute(&call, &mut stdout, Some(OUTPUT_BYTES_MAX))
+            .execute(&call, None, &mut stdout, Some(OUTPUT_BYTES_MAX))
             .await?;
         Ok(Output {
             stdout: String::from_utf8_lossy(&stdout).into_owned(),
@@ -120,8 +120,20 @@ impl Session {
             call.limit(DOWNLOAD_TIMEOUT),
             tokio::fs::File::create(local).await.map_err(failed)?,
         );
-        self.require_success(call.display(), self.execute(&call, &mut file, None).await?)
-            .map(drop)
+        self.require_success(
+            call.display(),
+            self.execute(&call, None, &mut file, None).await?,
+        )
+        .map(drop)
+    }
+
+    /// Runs a command with a local file as its input.
+    pub async fn pipe_into(&self, call: Call, file: std::fs::File) -> Result<(), ControlError> {
+        let mut input = BufReader::with_capacity(PIPE_BYTES, tokio::fs::File::from(file));
+        let output = self
+            .execute(&call, Some(&mut input), &mut tokio::io::sink(), None)
+            .await?;
+        self.require_success(call.display(), output).map(drop)
     }
 
     /// Starts a command as root, under its time limit. A limit of zero means none.
@@ -170,17 +182,24 @@ impl Session {
         request
     }
 
-    /// The result has no `stdout`.
+    /// `input` replaces that of the call. The result has no `stdout`.
     async fn execute(
         &self,
         call: &Call,
+        input: Option<&mut (dyn AsyncRead + Send + Unpin)>,
         stdout: &mut (dyn AsyncWrite + Send + Unpin),
         output_bytes_max: Option<u64>,
     ) -> Result<Output, ControlError> {
-        let (mut stdin, mut stderr, has_input) =
-            (&call.stdin[..], Vec::new(), !call.stdin.is_empty());
+        let (mut stdin, mut stderr, has_input) = (
+            &call.stdin[..],
+            Vec::new(),
+            input.is_some() || !call.stdin.is_empty(),
+        );
         let streams = Streams {
-            input: has_input.then_some(&mut stdin),
+            input: match input {
+                Some(input) => Some(input),
+                None => has_input.then_some(&mut stdin),
+            },
             stdout: Some(stdout),
             stderr: Some(&mut stderr),
             output_bytes_max,

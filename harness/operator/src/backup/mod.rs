@@ -1,49 +1,48 @@
-//! Backups, which only `raft-node` supports.
+//! Backups, and restores from them.
 //!
-//! A backup is a copy of one node's data folder, taken while its daemon is paused: the state that a
-//! crash at that moment would leave behind. The node has applied everything that was committed when
-//! the backup began. Restoring works like recovering from a lost majority: the node becomes the only
-//! voter, and new members join it.
+//! A backup is a copy of one node's data, with everything that was committed when it began. [`copy`] has the ways
+//! to get it. Restoring works like recovering from a lost majority: the node becomes the only voter, and new members
+//! join it.
 
+mod copy;
 mod restore;
+mod staging;
+mod verification;
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, ensure};
+use futures::future::join_all;
 use ordeal_control::cluster::Host;
-use ordeal_control::daemon::State;
 use ordeal_control::lock::ClusterLock;
-use ordeal_control::{Call, Session};
-use ordeal_injector::agent::files::{Extent, FileChange, ReadFile};
-
-pub use self::restore::{read, verify};
 use ordeal_store::exit::UsageError;
+use ordeal_system::System;
 
+pub use self::verification::{read, verify};
 use super::Operator;
 use super::backup_file::{Manifest, NewBackup};
-use super::job::{Effects, Event, Job, Taken, quoted};
-use super::plan::command_line;
+use super::job::{Effects, Job, Taken, quoted};
+use super::plan::{Snapshot, command_line};
 use super::raft_node::{Installation, RaftNode, statuses};
 
 /// Timeout for packing, transferring and unpacking.
 const TIMEOUT: Duration = Duration::from_secs(1800);
 /// How long a node may take to apply all committed entries.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(30);
-/// The size of one transfer.
-const CHUNK_BYTES: u64 = 6 << 20;
 
-/// Packs the folder `$2` into the file `$3` while the process `$1` is paused, and prints the size.
-/// The process is resumed however the script ends.
-const PACK: &str = "\
-set -e
-umask 077
-trap 'kill -CONT \"$1\"' EXIT
-trap 'exit 1' HUP INT TERM
-kill -STOP \"$1\"
-tar -C \"$2\" -czf \"$3\" .
-kill -CONT \"$1\"
-stat -c %s \"$3\"";
+/// Fails for a system that has no backups.
+pub fn require_support(system: &Arc<System>) -> anyhow::Result<()> {
+    ensure!(
+        system.definition.backup.is_some() || Installation::planned(system).is_ok(),
+        UsageError(format!(
+            "the system file of `{}` does not say how to copy its data; add `backup:` to it",
+            system.definition.name
+        ))
+    );
+    Ok(())
+}
 
 impl Job<'_> {
     /// Opens the file of a backup, which only appears when it is finished.
@@ -58,68 +57,108 @@ impl Job<'_> {
         Ok(NewBackup::create(file).map_err(|error| UsageError(cannot_write(file, &error)))?)
     }
 
-    /// Copies a node's data into a file. `turn` is released as soon as the node runs again.
+    /// Notes which nodes can be copied while they serve.
+    pub(super) async fn examine_sources(&self, seen: &mut Snapshot) {
+        let operator = self.operator;
+        let nodes = seen.nodes(|_, host| host.presence.is_up());
+        let asking = operator.hosts(&nodes).into_iter().map(async |host| {
+            if operator.system.definition.backup.is_some() {
+                return Ok(true);
+            }
+            RaftNode::new(&operator.system, operator.node(host))?
+                .streams_backups()
+                .await
+        });
+        for (node, answer) in nodes.iter().zip(join_all(asking).await) {
+            let host = seen.hosts.entry(node.clone()).or_default();
+            match answer {
+                Ok(is_live) => host.has_live_backup = is_live,
+                Err(_) => host.responds = false,
+            }
+        }
+    }
+
+    /// Copies a node's data into a file. `turn` is only held while the node is paused.
     pub(super) async fn back_up(
         &self,
         file: &Path,
         node: &str,
+        pauses: bool,
         turn: Option<ClusterLock>,
         effects: &mut Effects,
     ) -> anyhow::Result<()> {
-        let (operator, host, new) = (
-            self.operator,
-            self.operator.host(node),
-            self.new_backup(file)?,
-        );
-        let (session, daemon) = (operator.session(host)?, operator.daemon(host).await?);
-        let committed = committed(operator).await?;
-        let node = RaftNode::new(&operator.system, operator.node(host))?;
-        let version = wait_applied(&node, host, &committed).await?;
-        let data = Installation::of(&operator.system, &daemon)?.data;
-        let pid = match daemon.status(session).await? {
-            State::Running(pid) => pid.to_string(),
-            other => bail!("the daemon on {} is not running ({other:?})", host.name),
-        };
-        let (name, remote) = (
-            &host.name,
-            format!("{}.ordeal-packed", data.trim_end_matches('/')),
-        );
+        let host = self.operator.host(node);
+        let new = self.new_backup(file)?;
+        let manifest = self.describe(host).await?;
+        let turn = turn.filter(|_| pauses);
+        let archive = new.begin(&manifest)?;
         let again = command_line(&format!("backup {}", quoted(file)), &[], self.force);
-        let left = format!(
-            "no backup was written; {name} is paused until its data is packed, and keeps {remote}: \
-             {again} starts again and removes it"
-        );
-        self.steps.begin(format!("the copy of {name}"), left);
-        let start = Instant::now();
-        let pack = Call::script(PACK, [&pid, &data, &remote]).limit(TIMEOUT);
-        let packed = session.run_with(pack).await;
-        let paused_s = start.elapsed().as_secs_f64();
-        drop(turn);
-        let fetched = async { fetch(session, &remote, packed?.stdout.trim().parse()?, self).await };
-        let fetched = fetched.await;
-        session.change_file(&remote, FileChange::Remove).await?;
-        if fetched.is_err() {
+        let copied = if pauses {
+            self.copy_paused(host, archive, turn, &again)
+                .await
+                .map(Some)
+        } else if let Some(commands) = &self.operator.system.definition.backup {
+            self.copy_by_commands(host, commands, archive)
+                .await
+                .map(|()| None)
+        } else {
+            self.copy_streamed(host, archive).await.map(|()| None)
+        };
+        if copied.is_err() {
             self.steps
                 .rest(format!("no backup was written: {again} starts again"))?;
         }
-        let manifest = Manifest {
+        let failed = || format!("no backup was written to {}", file.display());
+        let paused = copied.with_context(failed)?;
+        let overwrite = self.force;
+        // The heartbeats of the locks go on meanwhile.
+        let publishing =
+            tokio::task::spawn_blocking(move || verification::publish(new, &manifest, overwrite));
+        effects.backup = Some(Taken {
+            manifest: publishing.await?.with_context(failed)?,
+            node: node.to_owned(),
+            paused,
+        });
+        Ok(())
+    }
+
+    /// The manifest of a backup that begins now. Waits until `ordeal-node` has the entries that it names.
+    async fn describe(&self, host: &Host) -> anyhow::Result<Manifest> {
+        let operator = self.operator;
+        let definition = &operator.system.definition;
+        let taken = humantime::format_rfc3339_micros(std::time::SystemTime::now()).to_string();
+        let (committed, version) = if definition.backup.is_some() {
+            let version = operator
+                .probes
+                .version(operator.node(host))
+                .await
+                .transpose();
+            (
+                Vec::new(),
+                version.map_err(anyhow::Error::msg)?.unwrap_or_default(),
+            )
+        } else {
+            let committed = committed(operator).await?;
+            let node = RaftNode::new(&operator.system, operator.node(host))?;
+            let version = wait_applied(&node, host, &committed).await?;
+            (committed, version)
+        };
+        let record = operator.site.record.borrow();
+        Ok(Manifest {
             cluster: operator.cluster.name.clone(),
-            lineage: operator.site.record.borrow().lineage.clone(),
+            // Other systems have no lineage on their disks. The record's name stands in.
+            lineage: match definition.backup {
+                Some(_) => operator.site.is_operated().then(|| record.cluster.clone()),
+                None => record.lineage.clone(),
+            },
+            system: definition.backup.is_some().then(|| definition.name.clone()),
             node: host.id,
             committed,
             version,
-            taken: humantime::format_rfc3339_micros(std::time::SystemTime::now()).to_string(),
+            taken,
             bytes: 0,
             sha256: String::new(),
-        };
-        let written = new.finish(manifest, &fetched?, self.force);
-        let manifest = written.map_err(|error| anyhow::Error::msg(cannot_write(file, &error)))?;
-        effects.backup = Some(Taken {
-            manifest,
-            node: name.clone(),
-            paused_s,
-        });
-        Ok(())
+        })
     }
 }
 
@@ -173,39 +212,4 @@ async fn wait_applied(
         );
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-}
-
-async fn fetch(
-    session: &Session,
-    remote: &str,
-    bytes: u64,
-    job: &Job<'_>,
-) -> anyhow::Result<Vec<u8>> {
-    let mut content = Vec::with_capacity(bytes as usize);
-    for chunk in 0..bytes.div_ceil(CHUNK_BYTES) {
-        ensure!(chunk == 0 || !job.steps.is_interrupted(), "interrupted");
-        let extent = Extent::Range {
-            offset: chunk * CHUNK_BYTES,
-            bytes: CHUNK_BYTES,
-        };
-        content.extend(
-            session
-                .fetch(ReadFile {
-                    path: remote.into(),
-                    extent,
-                })
-                .await?
-                .1,
-        );
-        let (what, done, all) = ("fetch bytes", content.len() as u64, bytes);
-        job.user.tell(Event::Progress { what, done, all });
-    }
-    job.user.tell(Event::ProgressEnded);
-    ensure!(
-        content.len() as u64 == bytes,
-        "received {} of {bytes} bytes from {}",
-        content.len(),
-        session.name()
-    );
-    Ok(content)
 }

@@ -1,47 +1,78 @@
-//! Verifies a backup, and creates a cluster from it.
+//! Creates a cluster from a backup.
 
 use std::path::Path;
-use std::process::Command;
+use std::sync::Arc;
 
 use anyhow::{Context as _, bail, ensure};
 use ordeal_control::Call;
-use ordeal_control::cluster::Kind;
-use ordeal_store::exit::{Refused, UsageError};
-use ordeal_system::{Node, find_program};
+use ordeal_store::exit::UsageError;
+use ordeal_system::{Node, System};
 
-use super::TIMEOUT;
+use super::verification::inspect;
+use super::{TIMEOUT, staging};
 use crate::Operator;
-use crate::backup_file::{Backup, BackupError, Manifest};
+use crate::backup_file::{Backup, Manifest};
 use crate::deploy::{Supply, entry_of};
 use crate::founding::read_lineage;
 use crate::identity::Standing;
 use crate::job::{Effects, Event, Founded, Job};
 use crate::plan::{Snapshot, Wish};
-use crate::raft_node::{Installation, UNKNOWN_FLAG, UNNAMED, joining_only};
-use crate::record::{Entry, Record};
-use crate::survivors::{Disk, InspectError};
+use crate::raft_node::{Installation, UNNAMED, joining_only};
+use crate::record::{Entry, Record, program_digests};
 
 impl Job<'_> {
     fn restored(&self) -> &Backup {
         self.backup.expect("the command has read its backup")
     }
 
-    /// Checks that the backup fits the system, and chooses its host: that of its node, or else another one.
-    pub fn wish_to_restore(&self, file: &Path, nodes: &[String]) -> anyhow::Result<Wish> {
-        let installation = Installation::planned(&self.operator.system)?;
-        let (named, disk) = (self.names(nodes)?, inspect(self.restored(), file)?);
-        if let Some(cluster) = installation.cluster.filter(|it| *it != disk.cluster) {
+    /// Fails unless the backup is whole, and of this system. Returns its lineage.
+    fn check_fit(&self, file: &Path) -> anyhow::Result<Option<String>> {
+        let system = &self.operator.system;
+        let manifest = &self.restored().manifest;
+        let fits = match &manifest.system {
+            Some(name) => *name == system.definition.name,
+            None => Installation::planned(system).is_ok(),
+        };
+        ensure!(
+            fits,
+            UsageError(format!(
+                "the backup is of `{}`, but the cluster runs `{}`; name the backup's system with --system",
+                manifest.system.as_deref().unwrap_or("raft-node"),
+                system.definition.name
+            ))
+        );
+        let Some(disk) = inspect(self.restored(), file, &std::env::temp_dir())? else {
+            ensure!(
+                system.definition.backup.is_some(),
+                UsageError("the system file has no `backup:`; name the one that made the backup with --system".into())
+            );
+            return Ok(manifest.lineage.clone());
+        };
+        if let Some(cluster) = Installation::planned(system)?
+            .cluster
+            .filter(|it| *it != disk.cluster)
+        {
             bail!(UsageError(format!(
                 "the backup is of a node with `--cluster {}`, but the system file has `--cluster \
                  {cluster}`; name the backup's system with --system",
                 disk.cluster
             )));
         }
+        Ok(disk.lineage)
+    }
+
+    /// Checks that the backup fits the system, and chooses its host: that of its node, or else another one.
+    pub fn wish_to_restore(&self, file: &Path, nodes: &[String]) -> anyhow::Result<Wish> {
+        let lineage = self.check_fit(file)?;
+        let named = self.names(nodes)?;
         let record = self.operator.site.record.borrow();
-        for line in origin(&self.restored().manifest, disk.lineage.as_deref(), &record) {
+        for line in origin(&self.restored().manifest, lineage.as_deref(), &record) {
             self.user.tell(Event::Note(&line));
         }
-        let (id, all) = (disk.node, self.operator.site.identities.borrow());
+        let (id, all) = (
+            self.restored().manifest.node,
+            self.operator.site.identities.borrow(),
+        );
         let is_chosen = |host: &String| named.is_empty() || named.contains(host);
         let own = all
             .iter()
@@ -127,12 +158,8 @@ impl Job<'_> {
     ) -> anyhow::Result<()> {
         let (supply, mut record) = self.restored_cluster(name, now).await?;
         let (system, deployment) = (&supply.system, self.deployment(&supply)?);
-        let operator = Operator::new(self.operator.site, std::sync::Arc::clone(system))?;
-        let (host, node, installation) = (
-            operator.host(name),
-            &system.nodes[0],
-            Installation::planned(system)?,
-        );
+        let operator = Operator::new(self.operator.site, Arc::clone(system))?;
+        let (host, node) = (operator.host(name), &system.nodes[0]);
         let founded = Founded::new(name, others, now);
         operator.disable(&operator.hosts(&founded.joining)).await?;
         let mut holders = [&founded.joining[..], &[name.to_owned()]].concat();
@@ -140,13 +167,8 @@ impl Job<'_> {
         self.set_data_aside(&holders, effects).await?;
         deployment.place(node).await?;
         let (session, daemon) = (operator.session(host)?, &deployment.daemons()[name]);
-        let unpack = Call::new(["tar", "-C", &installation.data, "-xzf", "-"]);
-        session
-            .run_with(unpack.stdin(self.restored().archive.clone()).limit(TIMEOUT))
-            .await?;
-        self.make_only_voter(system, node, &installation, now)
-            .await?;
-        record.lineage = read_lineage(session, &installation.data).await;
+        record.lineage = self.load(system, now).await?;
+        record.set_programs(node.id, program_digests(session, system, node).await?);
         record.write(session, node.id).await?;
         // The other hosts keep their ids in the new cluster.
         for other in founded
@@ -168,6 +190,31 @@ impl Job<'_> {
         effects.founded = founded;
         operator.start(host, daemon, true).await
     }
+
+    /// Puts the backup into the empty data folder of a system's only node. Returns the new lineage.
+    async fn load(&self, system: &Arc<System>, now: &Snapshot) -> anyhow::Result<Option<String>> {
+        let node = &system.nodes[0];
+        let session = self.operator.control.host(&node.name);
+        let unpack = async |folder: &str| {
+            let call = Call::new(["tar", "-C", folder, "-xzf", "-"]).limit(TIMEOUT);
+            anyhow::Ok(session.pipe_into(call, self.restored().archive()?).await?)
+        };
+        if let (Some(commands), Some(_)) =
+            (&system.definition.backup, &self.restored().manifest.system)
+        {
+            let loading = async {
+                unpack(staging::FOLDER).await?;
+                self.run_on_copy(system, node, "restore", &commands.restore)
+                    .await
+            };
+            return staging::with_folder(session, loading).await.map(|()| None);
+        }
+        let installation = Installation::planned(system)?;
+        unpack(&installation.data).await?;
+        self.make_only_voter(system, node, &installation, now)
+            .await?;
+        Ok(read_lineage(session, &installation.data).await)
+    }
 }
 
 /// Says when and where a backup was taken, and warns unless that is known to be the cluster in the record.
@@ -180,7 +227,11 @@ fn origin(manifest: &Manifest, lineage: Option<&str>, record: &Record) -> Vec<St
         manifest.node,
         identity.unwrap_or_default()
     )];
-    match (lineage, &record.lineage) {
+    let own = match manifest.system {
+        Some(_) if !record.nodes.is_empty() => Some(&record.cluster),
+        _ => record.lineage.as_ref(),
+    };
+    match (lineage, own) {
         (Some(lineage), _) if record.has_had_lineage(lineage) => {}
         (Some(_), Some(own)) => lines.push(format!(
             "warning: the backup is of another cluster than the one on these hosts (lineage {own})"
@@ -194,50 +245,9 @@ fn origin(manifest: &Manifest, lineage: Option<&str>, record: &Record) -> Vec<St
     lines
 }
 
-/// Reads a backup. A damaged one is refused; any other problem is a usage error.
-pub fn read(file: &Path) -> anyhow::Result<Backup> {
-    Backup::read(file).map_err(|error| match error {
-        BackupError::Damaged { .. } => Refused(error.to_string()).into(),
-        _ => UsageError::wrap(error),
-    })
-}
-
-/// Checks a backup: its digest, and that a node could start from it.
-pub fn verify(file: &Path) -> anyhow::Result<Manifest> {
-    let backup = read(file)?;
-    inspect(&backup, file)?;
-    Ok(backup.manifest)
-}
-
-/// Unpacks a backup on this machine, and fails unless it has the log of the node that it names.
-fn inspect(backup: &Backup, file: &Path) -> anyhow::Result<Disk> {
-    let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
-    let damaged = |why: &[u8]| {
-        let why = String::from_utf8_lossy(why);
-        Refused(format!("{} is damaged: {}", file.display(), why.trim()))
-    };
-    ordeal_system::archive::unpack_compressed(&backup.archive, folder.path())
-        .map_err(|why| damaged(why.to_string().as_bytes()))?;
-    let mut node = Command::new(find_program("ordeal-node", Path::new("."), Kind::Lab)?);
-    let inspected = node.args(["inspect", "--json"]).arg(folder.path()).output();
-    let inspected = inspected.context("cannot run ordeal-node")?;
-    ensure!(
-        inspected.status.code() != Some(UNKNOWN_FLAG),
-        "cannot check the backup: the ordeal-node on this machine is older than ordeal; install both together"
-    );
-    let disk = match Disk::from_json(&String::from_utf8_lossy(&inspected.stdout)) {
-        Err(InspectError::Damaged(why)) => bail!(damaged(why.as_bytes())),
-        _ if !inspected.status.success() => bail!(damaged(&inspected.stderr)),
-        disk => disk?,
-    };
-    let disk = disk.filter(|disk| disk.node == backup.manifest.node);
-    Ok(disk.ok_or_else(|| damaged(b"it does not contain the log of its node"))?)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::backup_file::NewBackup;
     use crate::record::Setup;
 
     #[test]
@@ -261,35 +271,5 @@ mod tests {
         assert_eq!(["a", "b", "c"].map(warning), ["", "", ""]);
         assert!(warning("d").contains("is of another cluster"));
         assert!(warning(UNNAMED).contains("may be of another cluster"));
-    }
-
-    #[test]
-    fn a_backup_with_a_correct_digest_must_still_hold_the_log_of_its_node() {
-        let fixture =
-            Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/fixtures/879a4dc2/backup.tgz");
-        let sound = Backup::read(&fixture).unwrap();
-        let empty = Command::new("tar")
-            .args(["-czf", "-", "-T", "/dev/null"])
-            .output();
-        let empty = empty.unwrap().stdout;
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("b.tgz");
-        for (archive, node, is_sound) in [
-            (&sound.archive[..], sound.manifest.node, true),
-            (&sound.archive, sound.manifest.node + 1, false),
-            (&empty, sound.manifest.node, false),
-            (b"no archive", sound.manifest.node, false),
-        ] {
-            let manifest = Manifest {
-                node,
-                ..sound.manifest.clone()
-            };
-            let new = NewBackup::create(&file).unwrap();
-            new.finish(manifest, archive, true).unwrap();
-            match verify(&file) {
-                Ok(_) => assert!(is_sound),
-                Err(error) => assert!(!is_sound && error.is::<Refused>(), "{error:#}"),
-            }
-        }
     }
 }

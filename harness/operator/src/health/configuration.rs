@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use ordeal_control::names::join;
+use ordeal_injector::agent::facts::{ExamineProcesses, RunningProcess};
 
 use super::{Health, HealthState};
 use crate::Operator;
 use crate::plan::Snapshot;
 use crate::raft_node::settings;
-use crate::record::Setup;
+use crate::record::{Setup, program_digests};
 
 impl Operator<'_> {
     pub(super) async fn check_configuration(&self, seen: &Snapshot) -> Health {
@@ -21,7 +22,11 @@ impl Operator<'_> {
             let is_ours = host.presence.is_deployed() && !host.is_foreign;
             seen.may_be_member(node) && is_ours && self.site.commands.contains_key(node)
         });
-        self.compare_programs(&nodes, &mut health).await;
+        let examining = join_all(nodes.iter().map(|node| self.check_processes(node)));
+        let ((), processes) = tokio::join!(self.compare_programs(&nodes, &mut health), examining);
+        for found in processes {
+            health.merge(found);
+        }
         if self.site.record.borrow().system.is_assumed {
             health
                 .unchecked
@@ -43,28 +48,51 @@ impl Operator<'_> {
         health
     }
 
+    /// Compares what runs on a host with what would run after a restart.
+    async fn check_processes(&self, node: &str) -> Health {
+        let mut health = Health::default();
+        let request = ExamineProcesses {
+            system: self.system.definition.name.clone(),
+        };
+        match self.control.host(node).ask(request).await {
+            Ok(processes) => {
+                let command = self.is_raft_node.then(|| &self.site.commands[node][..]);
+                for process in &processes {
+                    judge_process(node, process, command, &mut health);
+                }
+            }
+            Err(why) => health
+                .unchecked
+                .push(format!("the process of {node}: {why}")),
+        }
+        health
+    }
+
     /// Compares the uploaded files that the commands name.
     async fn compare_programs(&self, nodes: &[String], health: &mut Health) {
         let asking = self.hosts(nodes).into_iter().map(async |host| {
-            let (node, mut digests) = (self.node(host), Vec::new());
-            // Nodes with other roles may get another program at the same path.
-            let mut all = self.system.nodes.iter();
-            let kind = all.position(|other| self.system.installs_alike(other, node));
-            for upload in self.system.uploads(node)? {
-                if self.site.commands[&host.name].contains(&upload.to) {
-                    let digest = self.session(host)?.file_digest(&upload.to).await?;
-                    digests.extend(digest.map(|digest| ((kind, upload.to), digest)));
-                }
-            }
-            anyhow::Ok(digests)
+            program_digests(self.session(host)?, &self.system, self.node(host)).await
         });
         let mut files: BTreeMap<_, BTreeMap<String, Vec<&str>>> = BTreeMap::new();
         for (node, digests) in nodes.iter().zip(join_all(asking).await) {
             match digests {
                 Ok(digests) => {
-                    for (file, digest) in digests {
+                    for (path, recorded) in self.site.identity(node).entry.programs {
+                        if digests.get(&path) != Some(&recorded) {
+                            let problem = format!(
+                                "{node} differs from the record: {path} is not the program {recorded:.8} that Ordeal has \
+                                 installed; upgrade {node} to the one that it should have"
+                            );
+                            health.report(HealthState::Degraded, problem);
+                        }
+                    }
+                    // Nodes with other roles may get another program at the same path.
+                    let own = self.node(self.host(node));
+                    let mut all = self.system.nodes.iter();
+                    let kind = all.position(|other| self.system.installs_alike(other, own));
+                    for (path, digest) in digests {
                         files
-                            .entry(file)
+                            .entry((kind, path))
                             .or_default()
                             .entry(digest)
                             .or_default()
@@ -147,6 +175,49 @@ impl Operator<'_> {
     }
 }
 
+/// `command` is the registered one of `ordeal-node`. Other programs may rewrite their command lines.
+fn judge_process(
+    node: &str,
+    process: &RunningProcess,
+    command: Option<&[String]>,
+    health: &mut Health,
+) {
+    let mut needs_restart = |what: String| {
+        let problem =
+            format!("{node} still runs {what}; `ordeal cluster restart {node}` applies the change");
+        health.report(HealthState::Degraded, problem);
+    };
+    if let Some(path) = &process.replaced_program {
+        needs_restart(format!("another program than {path} is now"));
+    }
+    // A wrapper may add flags.
+    if let Some(command) = command.filter(|command| {
+        process
+            .argv
+            .first()
+            .is_some_and(|own| command.contains(own))
+    }) && let Some(difference) = difference(&settings(&process.argv), &settings(command))
+    {
+        needs_restart(difference);
+    }
+    if let restarts @ 1.. = process.restarts {
+        let state = if process.keeps_crashing {
+            HealthState::Degraded
+        } else {
+            HealthState::Healthy
+        };
+        let crashes = if restarts == 1 {
+            "a crash".into()
+        } else {
+            format!("{restarts} crashes")
+        };
+        health.report(
+            state,
+            format!("{node} was restarted after {crashes}; see `ordeal cluster logs {node}`"),
+        );
+    }
+}
+
 fn difference(found: &BTreeSet<String>, wanted: &BTreeSet<String>) -> Option<String> {
     let parts = [("with", found - wanted), ("without", wanted - found)].into_iter();
     let parts = parts.filter(|(_, flags)| !flags.is_empty());
@@ -157,6 +228,32 @@ fn difference(found: &BTreeSet<String>, wanted: &BTreeSet<String>) -> Option<Str
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_process_with_an_old_program_old_flags_or_a_crash_loop_is_degraded() {
+        let command = ["/bin/node", "serve", "--id=1"].map(String::from);
+        let judge = |change: fn(&mut RunningProcess)| {
+            let mut process = RunningProcess {
+                argv: command.to_vec(),
+                ..RunningProcess::default()
+            };
+            change(&mut process);
+            let mut health = Health::default();
+            judge_process("n1", &process, Some(&command), &mut health);
+            (health.state == HealthState::Degraded, health.problems.len())
+        };
+        assert_eq!(judge(|_| ()), (false, 0));
+        assert_eq!(judge(|it| it.argv.push("--reads=stale".into())), (true, 1));
+        assert_eq!(
+            judge(|it| it.replaced_program = Some("/bin/node".into())),
+            (true, 1)
+        );
+        assert_eq!(judge(|it| it.restarts = 1), (false, 1));
+        assert_eq!(
+            judge(|it| (it.restarts, it.keeps_crashing) = (3, true)),
+            (true, 1)
+        );
+    }
 
     #[test]
     fn flags_differ_by_their_values_but_not_by_their_order_or_the_members() {

@@ -15,6 +15,10 @@ pub struct Facts {
     pub roles: Vec<(String, DaemonState)>,
     /// The bytes in the data folders.
     pub disk: Option<u64>,
+    /// The bytes that are left on the fullest of their disks.
+    pub free: Option<u64>,
+    /// The restarts after crashes, since the last start by a command or a boot.
+    pub restarts: Option<u64>,
     /// Such as `02:11`.
     pub uptime: Option<String>,
     /// How far the host's clock is ahead of ours, in milliseconds.
@@ -53,6 +57,8 @@ impl Facts {
             daemon: states.next().map(Ok),
             roles: roles.iter().cloned().zip(states).collect(),
             disk: Some(measures.data_bytes),
+            free: measures.free_bytes,
+            restarts: Some(measures.restarts),
             uptime: measures.uptime.map(|it| elapsed(it.as_secs())),
             clock: Some(measures.clock.as_secs_f64() * 1e3 - middle_ms),
             set_aside: measures.set_aside,

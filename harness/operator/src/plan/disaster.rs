@@ -1,9 +1,9 @@
-//! The rules for giving up a cluster's history: recovering one survivor, and restoring a backup.
+//! The rules for disasters: taking a backup, restoring it, and recovering one survivor.
 
 use ordeal_system::Configuration;
 
 use super::advice::command_line;
-use super::snapshot::Snapshot;
+use super::snapshot::{Commit, Snapshot};
 use super::step::{Hazard, Refusal, Risk};
 use crate::survivors::{Disk, Survivors};
 
@@ -44,6 +44,33 @@ pub(super) fn recover(now: &Snapshot, node: &str, others: &[String]) -> Result<V
         &now.nodes(|name, host| name == node && host.repeats_numbers),
     ));
     Ok(risks.into_iter().map(|text| (Hazard::Data, text)).collect())
+}
+
+/// A copy of a serving node endangers nothing, so it never needs a confirmation. But it may replace a better one, so
+/// the node must be up to date. Returns a warning.
+pub(super) fn live_backup(now: &Snapshot, node: &str) -> Result<Option<String>, Refusal> {
+    let why = match &now.members {
+        _ if now.host(node).is_foreign => now.about_foreign(node),
+        _ if !now.system.has_members => return Ok(None),
+        None => now.why_no_members(),
+        Some(members) if !members.contains(node) => format!("{node} is not a member"),
+        Some(members) if !members.has_quorum() && !members.is_read_only() => {
+            format!("there is no quorum: {}", members.votes())
+        }
+        Some(members) if members.stalled.contains(node) || members.unready.contains(node) => {
+            format!("{node} does not receive new entries")
+        }
+        // A cluster with full disks needs its backup most.
+        Some(_) => {
+            let is_proven = now.commit == Commit::Proven && now.host(node).has_checked_storage;
+            return Ok(
+                (!is_proven).then(|| format!("no commit has shown that {node} is up to date"))
+            );
+        }
+    };
+    Err(Refusal::Impossible(format!(
+        "a backup could lack acknowledged writes, because {why}; run `ordeal cluster health`"
+    )))
 }
 
 pub(super) fn restore(now: &Snapshot, hosts: &[String]) -> Result<Vec<Risk>, Refusal> {

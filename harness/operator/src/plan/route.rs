@@ -84,7 +84,8 @@ pub(super) fn steps(
         }
         Wish::Backup { file, node } => {
             let node = node.map_or_else(|| latest_follower(now), Ok)?;
-            Step::Backup { file, node }
+            let pauses = !now.host(&node).has_live_backup;
+            Step::Backup { file, node, pauses }
         }
         Wish::Restore { node, named, .. } => {
             let started = [now.started(), named].concat();
@@ -221,11 +222,22 @@ fn restarts(now: &Snapshot, renewal: &Renewal, mut nodes: Vec<String>) -> Vec<St
 /// The member with the most log entries. The leader only if no other member responds.
 fn latest_follower(now: &Snapshot) -> Result<String, Refusal> {
     let members = now.nodes(|node, host| {
-        now.is_member(node) && host.responds && host.presence.has_ssh() && !host.is_foreign
+        let serves = if now.system.has_members {
+            now.is_member(node) && host.responds
+        } else {
+            host.presence == Presence::Running
+        };
+        serves && host.presence.has_ssh() && !host.is_foreign
     });
-    let latest = members
-        .into_iter()
-        .min_by_key(|node| (now.leads(node), now.lags.get(node).copied()));
+    let latest = members.into_iter().min_by_key(|node| {
+        let pauses = !now.host(node).has_live_backup;
+        (
+            !now.votes(node),
+            pauses,
+            now.leads(node),
+            now.lags.get(node).copied(),
+        )
+    });
     latest.ok_or_else(|| {
         Refusal::Unavailable("no member responds; run `ordeal cluster status`".into())
     })

@@ -159,6 +159,8 @@ pub struct HostState {
     pub(crate) was_wiped: bool,
     /// True if its program continues the old numbers after a recovery. Only asked for a recovery or a restore.
     pub(crate) repeats_numbers: bool,
+    /// True if it can be copied while it serves. Only asked for a backup.
+    pub(crate) has_live_backup: bool,
     pub(crate) has_checked_links: bool,
     pub(crate) has_checked_alarms: bool,
     pub(crate) has_checked_storage: bool,

@@ -1,6 +1,7 @@
 //! The format of a system file.
 
 mod argument;
+pub(crate) mod backup;
 pub(crate) mod extends;
 mod faults;
 pub(crate) mod find;
@@ -84,6 +85,8 @@ pub struct Definition {
     /// The evidence on which the operator's commands judge a cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<HealthDefinition>,
+    /// How `ordeal cluster backup` and `restore` copy the data.
+    pub backup: Option<backup::BackupDefinition>,
     /// Asks a node for its Raft state. The protocol's invariants are then checked during every run.
     pub raft: Option<RaftDefinition>,
     /// Metrics that are read from each node once a second. `until: caught-up n2` uses `applied`,

@@ -5,6 +5,8 @@
 //! the response. This avoids a task switch per request, and an error tells whether the request was
 //! ever sent.
 
+mod download;
+
 use std::error::Error;
 use std::future::{Future, poll_fn};
 use std::io;
@@ -24,6 +26,7 @@ use ordeal_control::route;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout, timeout_at};
 
+pub use self::download::Download;
 use crate::gate::Passage;
 use crate::tls::Tls;
 
@@ -110,6 +113,18 @@ impl Address {
         let authority = self.authority.to_str().unwrap_or(&self.host);
         let scheme = if self.tls.is_some() { "https" } else { "http" };
         format!("{scheme}://{authority}")
+    }
+
+    /// True if the server presents the first certificate of a file in PEM. None without TLS.
+    pub async fn presents(&self, certificate: &str, limit: Duration) -> io::Result<Option<bool>> {
+        let Some(tls) = &self.tls else {
+            return Ok(None);
+        };
+        let comparing = async {
+            let stream = route::connect(&self.host, self.port).await?;
+            tls.is_presented(certificate, &self.host, stream).await
+        };
+        timeout(limit, comparing).await?.map(Some)
     }
 
     /// A GET request for a path.

@@ -14,6 +14,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ConfigBuilder, RootCertStore};
 use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
 
 use self::authority::ClusterTrust;
 
@@ -85,10 +86,27 @@ impl Tls {
 
     /// Performs the handshake on a connection to a host.
     pub(crate) async fn connect(&self, host: &str, stream: Stream) -> io::Result<Stream> {
+        Ok(Box::new(self.handshake(host, stream).await?))
+    }
+
+    /// True if a host presents the first certificate of a file in PEM.
+    pub(crate) async fn is_presented(
+        &self,
+        pem: &str,
+        host: &str,
+        stream: Stream,
+    ) -> io::Result<bool> {
+        let expected = CertificateDer::from_pem_slice(pem.as_bytes()).map_err(io::Error::other)?;
+        let stream = self.handshake(host, stream).await?;
+        let chain = stream.get_ref().1.peer_certificates();
+        Ok(chain.and_then(<[_]>::first) == Some(&expected))
+    }
+
+    async fn handshake(&self, host: &str, stream: Stream) -> io::Result<TlsStream<Stream>> {
         let server = self.server_name.clone().map_or_else(|| name(host), Ok);
         let connector = TlsConnector::from(self.config().map_err(io::Error::other)?);
         let connecting = connector.connect(server.map_err(io::Error::other)?, stream);
-        Ok(Box::new(connecting.await?))
+        connecting.await
     }
 
     fn config(&self) -> Result<Arc<ClientConfig>, String> {

@@ -453,3 +453,45 @@ fn a_restore_with_a_program_that_repeats_numbers_needs_force() {
     seen.hosts.get_mut("n2").unwrap().repeats_numbers = true;
     assert!(objections(&seen, &restore).starts_with("the program on n2 is of an earlier release"));
 }
+
+#[test]
+fn a_live_backup_needs_no_spare_voter_but_a_node_that_is_up_to_date() {
+    let backup = |mut seen: Snapshot, is_live, node: Option<&str>| {
+        seen.hosts
+            .values_mut()
+            .for_each(|host| host.has_live_backup = is_live);
+        let wish = Wish::Backup {
+            file: "backup".into(),
+            node: node.map(Into::into),
+        };
+        let plan = plan(&seen, &wish).ok()?;
+        plan.objections()
+            .is_empty()
+            .then(|| plan.steps[0].step.to_string())
+    };
+    let from = |node| Some(format!("copy the data of {node} while it serves"));
+    let stalled = || cluster(|it| it.stalled = names("n2"));
+    assert_eq!(backup(stalled(), true, None), from("n3"));
+    assert_eq!(backup(stalled(), true, Some("n2")), None);
+    assert_eq!(backup(stalled(), false, None), None);
+    assert_eq!(
+        backup(cluster(|it| it.voters = names("n1")), true, None),
+        from("n1")
+    );
+    assert_eq!(
+        backup(cluster(|it| it.voters = names("n1")), true, Some("n2")),
+        None
+    );
+    assert_eq!(
+        backup(cluster(|it| it.reachable = names("n1")), true, None),
+        None
+    );
+    let full = cluster(|it| {
+        it.unwritable = it
+            .voters
+            .iter()
+            .map(|voter| (voter.clone(), "full".into()))
+            .collect()
+    });
+    assert_eq!(backup(full, true, None), from("n2"));
+}

@@ -1,5 +1,6 @@
 //! `ordeal cluster`: shows a cluster, and deploys, starts, stops, upgrades and wipes its nodes.
 
+mod logs;
 mod status;
 
 use std::path::{Path, PathBuf};
@@ -65,13 +66,18 @@ enum Action {
         every: Duration,
     },
     /// Show the last lines of the nodes' logs
-    #[command(after_help = "Examples:\n  ordeal cluster logs n2 --lines 50")]
+    #[command(
+        after_help = "Examples:\n  ordeal cluster logs n2 --lines 50\n  ordeal cluster logs --follow"
+    )]
     Logs {
         /// The nodes [default: all]
         nodes: Vec<String>,
         /// Number of lines per node
         #[arg(long, default_value_t = 20)]
         lines: u32,
+        /// Show new lines until Ctrl-C. With --json, each is one line of JSON
+        #[arg(long, short)]
+        follow: bool,
     },
     /// Show who changed what and when
     #[command(after_help = "Examples:\n  ordeal cluster history --limit 5")]
@@ -154,8 +160,9 @@ enum Action {
     /// Kill nodes and delete their data. Without names, this includes former members
     #[command(after_help = "Examples:\n  ordeal cluster wipe n2 --force")]
     Wipe(Nodes),
-    /// Copy all committed data into a file, while one node is paused (raft-node only)
+    /// Copy all committed data into a file, while the cluster serves
     #[command(after_help = "Examples:\n  ordeal cluster backup friday.tgz\n  \
+        ordeal cluster backup nightly.tgz --force    replace the file, once the new copy is verified\n  \
         ordeal cluster backup friday.tgz --verify")]
     Backup {
         /// The file to write
@@ -167,7 +174,7 @@ enum Action {
         #[arg(long, conflicts_with = "node")]
         verify: bool,
     },
-    /// Create a cluster of one node from a backup; others then join (raft-node only)
+    /// Create a cluster of one node from a backup; others then join
     Restore {
         /// The backup
         file: PathBuf,
@@ -229,6 +236,7 @@ impl ClusterCommand {
             return verify(context, file).map(|()| Exit::Valid);
         }
         let (mut target, mut backup) = (self.system.find(context)?, None);
+        let log = |step: &str| ordeal_control::stderr::note(step);
         match &self.action {
             Action::Deploy { join, set, .. } if !join || target.is_named => {
                 target.is_named = true;
@@ -239,13 +247,17 @@ impl ClusterCommand {
                     .parameters
                     .extend(typed(&set.iter().cloned().collect()));
                 // Before the cluster is entered: a lab has no network to download from.
-                let log = |step: &str| ordeal_control::stderr::note(step);
                 target.local()?.prepare_machine(target.cluster.kind, &log)?;
             }
             Action::Upgrade { binary, .. } if !binary.is_file() => {
                 return Err(UsageError(format!("{} does not exist", binary.display())).into());
             }
-            Action::Restore { file, .. } => backup = Some(backup::read(file)?),
+            Action::Restore { file, .. } => {
+                let is_other_system = backup.insert(backup::read(file)?).manifest.system.is_some();
+                if is_other_system && target.is_named {
+                    target.local()?.prepare_machine(target.cluster.kind, &log)?;
+                }
+            }
             _ => {}
         }
         target.cluster.enter()?;
@@ -289,9 +301,11 @@ impl ClusterCommand {
 
     async fn execute(&self, context: &Context, job: Job<'_>) -> anyhow::Result<Exit> {
         let operator = job.operator;
-        if matches!(self.action, Action::Backup { .. } | Action::Recover { .. }) {
-            // Another system is a usage error, whatever its state.
-            Installation::planned(&operator.system)?;
+        // Another system is a usage error, whatever its state.
+        match self.action {
+            Action::Backup { .. } => backup::require_support(&operator.system)?,
+            Action::Recover { .. } => drop(Installation::planned(&operator.system)?),
+            _ => {}
         }
         let control = |verb, it: &Nodes| anyhow::Ok(Wish::Control(verb, job.names(&it.nodes)?));
         let restart =
@@ -309,11 +323,13 @@ impl ClusterCommand {
                     .await
                     .map(shown);
             }
-            Action::Logs { nodes, lines } => {
-                let logs = job.logs(nodes, *lines).await?;
-                let text = logs.iter().map(|(node, log)| format!("==> {node}\n{log}"));
-                return context
-                    .print(&logs, text.collect::<Vec<_>>().join("\n"))
+            Action::Logs {
+                nodes,
+                lines,
+                follow,
+            } => {
+                return logs::show(context, job, nodes, *lines, *follow)
+                    .await
                     .map(shown);
             }
             Action::History { limit } => {
@@ -383,12 +399,15 @@ fn report(context: &Context, job: Job<'_>, wish: &Wish, effects: &Effects) -> an
             context.print(&json!({"wiped": nodes, "set_aside": set_aside}), text)
         }
         (Wish::Backup { file, .. }, Some(taken), _) => {
+            let pause = taken
+                .paused
+                .map(|time| format!(", which was paused for {:.1} s", time.as_secs_f64()));
             let text = format!(
-                "{}: {} from {}, which was paused for {:.1} s; restore it with `ordeal cluster restore {}`",
+                "{}: {} from {}{}, verified; restore it with `ordeal cluster restore {}`",
                 file.display(),
                 indicatif::DecimalBytes(taken.manifest.bytes),
                 taken.node,
-                taken.paused_s,
+                pause.unwrap_or_default(),
                 quoted(file)
             );
             context.print(&taken.manifest, text)

@@ -14,8 +14,8 @@ use crate::cli::table::{fit, table};
 use crate::cli::{Context, Exit};
 
 /// Columns that are hidden on a narrow terminal, starting with the least important one.
-const OPTIONAL: [&str; 7] = [
-    "clock", "address", "up", "disk", "applied", "term", "version",
+const OPTIONAL: [&str; 9] = [
+    "clock", "address", "up", "disk", "applied", "term", "version", "free", "restarts",
 ];
 
 /// The usual advice would be about a test run's nodes, if those have replaced a cluster.
@@ -48,7 +48,7 @@ pub(super) async fn status(operator: &Operator<'_>) -> (Value, String) {
     let columns = [
         &["node", "address", "daemon", "role", "version"][..],
         &gauge_names,
-        &["lag", "disk", "up", "clock"],
+        &["lag", "disk", "free", "up", "restarts", "clock"],
     ];
     let mut table = table(columns.concat());
     let (mut rows, mut notes, mut has_set_aside) = (Vec::new(), Vec::new(), false);
@@ -58,6 +58,8 @@ pub(super) async fn status(operator: &Operator<'_>) -> (Value, String) {
             daemon,
             roles,
             disk,
+            free,
+            restarts,
             uptime,
             clock,
             set_aside,
@@ -100,14 +102,16 @@ pub(super) async fn status(operator: &Operator<'_>) -> (Value, String) {
         let end = [
             text(lag.map(ToString::to_string)),
             text(disk.map(|bytes| format!("{:.1} MB", bytes as f64 / 1e6))),
+            text(free.map(|bytes| indicatif::DecimalBytes(bytes).to_string())),
             text(uptime.clone()),
+            text(restarts.map(|count| count.to_string())),
             text(clock.map(|ms| format!("{ms:+.0} ms"))),
         ];
         table.add_row(start.into_iter().chain(numbers).chain(end));
         rows.push(
             json!({"node": name, "address": address, "daemon": daemon, "role": role,
-                         "gauges": gauges, "lag": lag, "disk_bytes": disk,
-                         "uptime": uptime, "clock_offset_ms": clock,
+                         "gauges": gauges, "lag": lag, "disk_bytes": disk, "free_bytes": free,
+                         "restarts": restarts, "uptime": uptime, "clock_offset_ms": clock,
                          "id": host.id, "version": version, "set_aside": set_aside}),
         );
         if let Some(row) = rows.last_mut().filter(|_| !roles.is_empty()) {

@@ -1,0 +1,19 @@
+//! The section `backup` of a system file.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::Argument;
+
+/// Commands that run on one node. In their templates, `file` is the path of the copy there. What they print is
+/// shown to the operator.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct BackupDefinition {
+    /// Writes a consistent copy of all data to `file`, as a file or a folder, while the node serves.
+    pub save: Vec<Argument>,
+    /// Fails unless `file` can be restored. It runs after `save`, and may write beside `file`.
+    pub verify: Vec<Argument>,
+    /// Fills the empty data folders from `file`, so that the node starts as the only member of a new cluster.
+    pub restore: Vec<Argument>,
+}
