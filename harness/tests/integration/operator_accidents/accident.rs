@@ -43,6 +43,15 @@ pub(super) enum Accident {
     Restore,
     /// An upgrade to a program that dies some seconds after each start.
     LateCrash,
+    /// A removed node keeps running with its data, and hears nothing from its peers.
+    LingeringNode,
+    /// Only one node gets a new system file. Every other such file lacks the optional keys.
+    PartialConfiguration,
+}
+
+fn deafen(cluster: &Cluster, node: u8, to: u8) {
+    let address = cluster.hosts.address(to);
+    cluster.sh(node, &format!("iptables -w -A INPUT -s {address} -j DROP"));
 }
 
 impl Accident {
@@ -56,13 +65,15 @@ impl Accident {
             Self::Clone,
             Self::NewAddress,
             Self::HostOfAnotherCluster,
+            Self::Restore,
+            Self::PartialConfiguration,
         ];
         // etcd reserves its log in advance, and comes from a package.
         if api == Api::RaftNode {
             all.extend([
                 Self::FullDisk,
                 Self::HangingDisk,
-                Self::Restore,
+                Self::LingeringNode,
                 Self::LateCrash,
             ]);
         }
@@ -70,21 +81,12 @@ impl Accident {
     }
 
     pub(super) fn strike(self, cluster: &mut Cluster, victim: u8, other: u8) {
-        let deafen = |node, to| {
-            cluster.sh(
-                node,
-                &format!(
-                    "iptables -w -A INPUT -s {} -j DROP",
-                    cluster.hosts.address(to)
-                ),
-            );
-        };
         match self {
             Self::Crash => cluster.sh(victim, KILL),
-            Self::OneWayPartition => deafen(victim, other),
+            Self::OneWayPartition => deafen(cluster, victim, other),
             Self::PartialPartition => {
-                deafen(victim, other);
-                deafen(other, victim);
+                deafen(cluster, victim, other);
+                deafen(cluster, other, victim);
             }
             Self::EmptiedDisk => {
                 let close = "iptables -w -A INPUT -p tcp --dport 7100 -j REJECT";
@@ -145,6 +147,16 @@ impl Accident {
                 wait_until("the log is held", || held.exists());
             }
             Self::Restore => cluster.go_back_to_backup(),
+            Self::PartialConfiguration => cluster.configure_only(victim),
+            Self::LingeringNode => {
+                cluster.checked_command("members set n1 n2 n3 n4").exits(0);
+                cluster
+                    .checked_command(&format!("members remove n{victim}"))
+                    .exits(0);
+                for peer in (1..=HOSTS).filter(|peer| *peer != victim) {
+                    deafen(cluster, victim, peer);
+                }
+            }
             Self::LateCrash => {
                 let program = "/var/lib/ordeal/bin/ordeal-node";
                 cluster

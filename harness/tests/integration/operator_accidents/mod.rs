@@ -1,7 +1,8 @@
 //! An operator types random commands at SSH hosts on which accidents happen.
 //!
 //! Each round begins with a healthy cluster, and has three steps: an accident and two commands. The [`oracle`]
-//! judges each. Then the cause of the accident is removed, and the advice of `cluster health` must lead back to a
+//! judges each. Some rounds also take a backup, to which a later one goes back.
+//! Then the cause of the accident is removed, and the advice of `cluster health` must lead back to a
 //! healthy cluster. `ORDEAL_STEPS` sets the number of steps of the long tests, and `ORDEAL_SEED` their choice.
 
 mod accident;
@@ -70,6 +71,9 @@ fn play(api: Api, origin: Origin, default_steps: u64) {
         for _ in 0..2 {
             let output = cluster.checked_command(&random_command(random, &voters));
             carried_out += u64::from(output.code == Some(0));
+        }
+        if random.random_ratio(1, 3) {
+            cluster.back_up();
         }
         cluster.test_tolerance(random);
         accident.remove_cause(&mut cluster);
@@ -187,6 +191,14 @@ fn a_voter_that_cannot_store_does_not_count_and_its_peer_is_not_retired() {
 #[test]
 fn a_voter_that_is_restored_refuses_the_old_sessions() {
     if let Some(mut cluster) = Cluster::new(Api::RaftNode, Origin::Grown) {
+        cluster.go_back_to_backup();
+        cluster.follow_advice();
+    }
+}
+
+#[test]
+fn a_voter_that_runs_etcd_is_backed_up_and_restored() {
+    if let Some(mut cluster) = Cluster::new(Api::Etcd, Origin::Grown) {
         cluster.go_back_to_backup();
         cluster.follow_advice();
     }

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::support::load::Api;
 use crate::support::{Hosts, Output, Run, has_root, install, wait_until};
@@ -32,6 +32,12 @@ pub(super) struct Cluster {
     /// Every session that our node has issued, and those that clients still use.
     sessions: BTreeSet<u64>,
     open_sessions: Vec<u64>,
+    /// The name and the fencing token of the latest lease, and whether a restore has followed it.
+    lease: Option<(usize, u64, bool)>,
+    /// The writes that were acknowledged before the latest backup.
+    saved: Option<BTreeSet<u64>>,
+    /// The number of system files since the first.
+    editions: u32,
 }
 
 impl Drop for Cluster {
@@ -50,6 +56,7 @@ impl Cluster {
         has_root().then(|| install("curl", "curl"))?;
         if api == Api::Etcd {
             install("etcd-server", "etcd");
+            install("etcd-client", "etcdctl");
         }
         let mut cluster = Self {
             hosts: Hosts::up_with(HOSTS + 1, &[])?,
@@ -59,6 +66,9 @@ impl Cluster {
             acknowledged: BTreeSet::new(),
             sessions: BTreeSet::new(),
             open_sessions: Vec::new(),
+            lease: None,
+            saved: None,
+            editions: 0,
         };
         let mut deploy = format!("cluster deploy n1 --system {}", cluster.system());
         if api == Api::RaftNode {
@@ -149,8 +159,11 @@ impl Cluster {
         !numbers.is_empty()
     }
 
-    /// Opens a session, and writes a key in each of the latest ones that is not refused.
+    /// Opens a session, and writes a key in each of the latest ones that is not refused. Also takes a lease.
     fn write_in_sessions(&mut self) {
+        if self.api == Api::Etcd {
+            return;
+        }
         let (leader, _) = self.api.leader_and_voters(&self.hosts);
         let send = |path: &str, flags: &[&str]| -> Value {
             let mut curl = self.hosts.command("curl");
@@ -158,6 +171,27 @@ impl Cluster {
             // Without an answer, the outcome is unknown.
             serde_json::from_str(&curl.args(flags).attempt().stdout).unwrap_or_default()
         };
+        if let Some((name, token, is_restored)) = self.lease {
+            let body = json!({"owner": "me", "token": token}).to_string();
+            let answer = send(&format!("/lease/{name}/renew"), &["--json", &body]);
+            let is_wrong = if is_restored {
+                answer["token"].is_u64()
+            } else {
+                answer["error"]["code"] == "lease_lost"
+            };
+            assert!(!is_wrong, "the lease {:?} got {answer}", self.lease);
+        }
+        let body = r#"{"owner": "me", "ttl_ms": 3600000}"#;
+        self.sent += 1;
+        if let Some(token) =
+            send(&format!("/lease/{}/acquire", self.sent), &["--json", body])["token"].as_u64()
+        {
+            let earlier = self.lease.replace((self.sent, token, false));
+            assert!(
+                earlier.is_none_or(|it| it.1 < token),
+                "{token} follows {earlier:?}"
+            );
+        }
         if let Some(session) = send("/sessions", &["-XPOST"])["session"].as_u64() {
             assert!(self.sessions.insert(session), "{session} is issued again");
             self.open_sessions.insert(0, session);
@@ -184,15 +218,53 @@ impl Cluster {
         });
     }
 
-    /// Only the writes after the backup may be lost, and no earlier session may work.
+    /// Nobody confirms anything, as under cron. A backup that fails must leave the one before it.
+    pub(super) fn back_up(&mut self) {
+        let acknowledged = self.acknowledged.clone();
+        let backup = self.ordeal("cluster backup old.tgz --force");
+        assert!(!backup.text().contains("paused"));
+        if backup.code == Some(0) {
+            self.saved = Some(acknowledged);
+        }
+    }
+
+    /// The flag by which the latest system file differs from all others.
+    fn latest_flag(&self) -> String {
+        let name = if self.api == Api::Etcd {
+            "max-txn-ops"
+        } else {
+            "keep-entries"
+        };
+        format!("--{name}={}", 1000 + self.editions)
+    }
+
+    pub(super) fn configure_only(&mut self, node: u8) {
+        self.editions += 1;
+        let mut file =
+            json!({"extends": self.system(), "daemon": {"argv": ["...", self.latest_flag()]}});
+        if self.editions % 2 == 1 {
+            file["health"] = Value::Null;
+            if self.api == Api::RaftNode {
+                file["members"] = json!({"view": {"committed": null, "lag": null}});
+            }
+        }
+        self.hosts.folder.write("edition.yaml", file.to_string());
+        self.checked_command(&format!("cluster configure n{node} --system edition.yaml"))
+            .exits(0);
+    }
+
+    /// Only the writes after the backup may be lost, and no earlier session or lease may work.
     pub(super) fn go_back_to_backup(&mut self) {
-        let (voters, saved) = (self.voters(), self.acknowledged.clone());
-        self.ordeal("cluster backup old.tgz --force").exits(0);
+        let voters = self.voters();
+        if self.saved.is_none() {
+            self.back_up();
+        }
         self.write_in_sessions();
         self.write_in_sessions();
         self.hosts.sh_on_each(KILL);
         self.ordeal("cluster restore old.tgz --force").exits(0);
-        self.acknowledged = saved;
+        self.acknowledged = self.saved.clone().expect("a healthy cluster is backed up");
+        self.lease = self.lease.map(|(name, token, _)| (name, token, true));
         let old = self.open_sessions.clone();
         let names: Vec<String> = voters.iter().map(|voter| format!("n{voter}")).collect();
         self.ordeal(&format!("members set {}", names.join(" ")))
@@ -271,12 +343,20 @@ impl Cluster {
             health.code == Some(0)
         });
         self.assert_takes_writes();
-        if self.api == Api::RaftNode {
-            self.write_in_sessions();
-        }
+        self.write_in_sessions();
         let lost = &self.acknowledged - &self.api.contents(&self.hosts);
         assert!(lost.is_empty(), "acknowledged keys are lost: {lost:?}");
         let voters = self.voters();
+        assert!(self.api == Api::Etcd || self.lease.is_some());
+        for voter in voters.iter().filter(|_| self.editions > 0) {
+            self.sh(
+                *voter,
+                &format!(
+                    "pgrep -ax 'ordeal-node|etcd' | grep -e {}",
+                    self.latest_flag()
+                ),
+            );
+        }
         wait_until("the replicas agree", || {
             let replicas: BTreeSet<_> = voters
                 .iter()
