@@ -1,5 +1,5 @@
 //! Measures `cluster status` against a login and against `cluster health`, and the gaps between writes while `members set` moves a
-//! whole cluster, and while `cluster health` compares a million keys.
+//! whole cluster, while `cluster health` compares a million keys, and during a backup of 1 GB.
 //!
 //! Needs root and an idle machine. The hosts are namespaces with an sshd each, and share its processors.
 
@@ -16,9 +16,21 @@ const ROUNDS: usize = 9;
 const MOVES: usize = 5;
 
 fn main() {
-    status();
-    moves();
-    large_state();
+    let parts: [(&str, fn()); 4] = [
+        ("status", status),
+        ("moves", moves),
+        ("state", large_state),
+        ("backups", backups),
+    ];
+    let chosen: Vec<String> = std::env::args()
+        .skip(1)
+        .filter(|word| word != "--bench")
+        .collect();
+    for (name, measure) in parts {
+        if chosen.is_empty() || chosen.iter().any(|word| word == name) {
+            measure();
+        }
+    }
 }
 
 fn seconds(mut command: Command) -> f64 {
@@ -109,4 +121,61 @@ fn moves() {
             load.longest_gap().as_secs_f64()
         });
     print("longest gap between writes during a move, seconds", gaps);
+}
+
+fn backups() {
+    const VALUE_BYTES: usize = 100_000;
+    let hosts = Hosts::up(&[]).expect("this needs root");
+    let ordeal = |line: &str| seconds(hosts.ordeal(&format!("{line} --on hosts.yaml")));
+    ordeal("cluster deploy");
+    // Longer than the window of gzip, so that nothing compresses.
+    let value: Vec<u8> = rand::random_iter().take(VALUE_BYTES).collect();
+    std::fs::write(hosts.folder.join("value"), value).expect("a folder");
+    let keys = format!(
+        "{}:7000/kv/large-[1-{}]",
+        hosts.address(1),
+        1_000_000_000 / VALUE_BYTES
+    );
+    let flags = "-sf --fail-early --retry 9 --noproxy * -XPUT --data-binary @value";
+    hosts
+        .command("curl")
+        .args(flags.split(' '))
+        .arg(keys)
+        .exits(0);
+    // Reading it also resets it to the memory that is in use.
+    let peak_memory = || -> f64 {
+        let script =
+            "cd /proc/$(pgrep -x ordeal-node); awk '/VmHWM/ {print $2}' status; echo 5 >clear_refs";
+        hosts
+            .sh("n1", script)
+            .exits(0)
+            .stdout
+            .trim()
+            .parse()
+            .expect("a number")
+    };
+    // The leader is the worst case.
+    ordeal("members transfer n1");
+    let rounds = [(); 5].map(|()| {
+        let load = Load::paced(&hosts, Api::RaftNode, Duration::from_millis(10));
+        peak_memory();
+        load.resume();
+        let before = peak_memory();
+        let time = ordeal("cluster backup large.tgz --node n1 --force");
+        load.resume();
+        (
+            time,
+            load.longest_write().as_secs_f64(),
+            peak_memory() / before,
+        )
+    });
+    print("a backup of 1 GB, seconds", rounds.iter().map(|it| it.0));
+    print(
+        "the slowest write meanwhile, seconds",
+        rounds.iter().map(|it| it.1),
+    );
+    print(
+        "the node's peak memory / that before",
+        rounds.iter().map(|it| it.2),
+    );
 }

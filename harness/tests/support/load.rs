@@ -365,6 +365,17 @@ impl Load {
         Duration::from_nanos(gaps.max().unwrap_or_default())
     }
 
+    /// The longest time from a write to its outcome.
+    pub(crate) fn longest_write(&self) -> Duration {
+        let history = self.shared.history.lock().expect("no client panicked");
+        let mut invoked = std::collections::BTreeMap::new();
+        let times = history.iter().filter_map(|event| {
+            let time = event["time"].as_u64()?;
+            Some(time - invoked.insert(event["value"].as_u64(), time)?)
+        });
+        Duration::from_nanos(times.max().unwrap_or_default())
+    }
+
     /// Checks the history of the writes so far, followed by a read that returned these numbers.
     pub(crate) fn check(&self, found: &BTreeSet<u64>) {
         let mut history = self
