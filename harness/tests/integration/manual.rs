@@ -2,6 +2,7 @@
 //!
 //! Each page runs in an empty folder, one line of its `sh` blocks after the other. A line must succeed,
 //! unless its comment says `exit code N`. If the comment says `prints "TEXT"`, it must print that.
+//! If it says `asks for the name`, the name of the lab is typed.
 //! Two HTML comments apply to the block that follows them:
 //!
 //! - `<!-- file: NAME -->` saves the block as a file.
@@ -15,7 +16,7 @@ use crate::support::{Lab, Run, built, has_root, install, read, repository, skip}
 const MANUAL: &str = "docs";
 
 /// Pages that are quick enough for `cargo verify`.
-const QUICK: [&str; 4] = ["checker.md", "levels.md", "operating.md", "tutorial.md"];
+const QUICK: [&str; 4] = ["checker.md", "levels.md", "members.md", "tutorial.md"];
 
 struct Block {
     /// The text of the HTML comment before the block.
@@ -89,6 +90,11 @@ fn run(line: &str, lab: &Lab) -> Result<(), String> {
         .envs((!line.starts_with("ordeal doctor")).then(|| ("ORDEAL_ON", lab.selector())))
         .env("XDG_STATE_HOME", lab.folder.join(".state"))
         .current_dir(lab.folder.path())
+        .input(if line.ends_with("# asks for the name") {
+            &*lab.name
+        } else {
+            ""
+        })
         .attempt();
     let printed = output.text();
     println!("$ {line}\n{printed}");
