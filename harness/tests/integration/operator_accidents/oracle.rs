@@ -240,15 +240,14 @@ impl Cluster {
 
     pub(super) fn configure_only(&mut self, node: u8) {
         self.editions += 1;
-        let mut file =
-            json!({"extends": self.system(), "daemon": {"argv": ["...", self.latest_flag()]}});
+        let mut file = format!("extends: {}\ndaemon: {{argv: [..., {}]}}\n", self.system(), self.latest_flag());
         if self.editions % 2 == 1 {
-            file["health"] = Value::Null;
+            file += "health: null\n";
             if self.api == Api::RaftNode {
-                file["members"] = json!({"view": {"committed": null, "lag": null}});
+                file += "members: {view: {committed: null, lag: null}}\n";
             }
         }
-        self.hosts.folder.write("edition.yaml", file.to_string());
+        self.hosts.folder.write("edition.yaml", file);
         self.checked_command(&format!("cluster configure n{node} --system edition.yaml"))
             .exits(0);
     }
