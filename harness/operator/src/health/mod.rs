@@ -116,8 +116,12 @@ fn unknown<'a>(seen: &Snapshot, now: &'a Configuration) -> Vec<&'a String> {
 }
 
 impl Operator<'_> {
-    /// Adds the proof by commit to the snapshot, and judges the cluster.
-    pub async fn health(&self, seen: &mut Snapshot) -> anyhow::Result<Health> {
+    /// Adds the proof by commit to the snapshot, and judges the cluster. `advise` names the remedies for the members.
+    pub async fn health(
+        &self,
+        seen: &mut Snapshot,
+        advise: impl AsyncFnOnce(&Snapshot, HealthState) -> Vec<String>,
+    ) -> anyhow::Result<Health> {
         let nodes = if seen.system.has_members {
             seen.nodes(|node, host| seen.is_member(node) && host.responds && !host.is_foreign)
         } else {
@@ -139,6 +143,10 @@ impl Operator<'_> {
             self.readiness(seen).await?
         };
         health.merge(replicas);
+        // The remedies for the rest restart nodes, which is refused until the members work.
+        if seen.system.has_members {
+            health.problems.extend(advise(seen, health.state).await);
+        }
         health.merge(certificates);
         health.merge(configuration);
         Ok(health)

@@ -172,13 +172,9 @@ fn role(node: &str, seen: &Snapshot) -> &'static str {
 /// Prints the health of the cluster, for scripts. The exit code follows the convention of Nagios.
 pub(super) async fn health(context: &Context, operator: &Operator<'_>) -> anyhow::Result<Exit> {
     let mut seen = operator.snapshot().await;
-    let mut health = operator.health(&mut seen).await?;
-    if seen.system.has_members {
-        let may_be_displaced = health.state != HealthState::Healthy;
-        health
-            .problems
-            .extend(advice(operator, &seen, may_be_displaced).await);
-    }
+    let advise =
+        async |seen: &Snapshot, state| advice(operator, seen, state != HealthState::Healthy).await;
+    let health = operator.health(&mut seen, advise).await?;
     let (state, exit) = match health.state {
         HealthState::Healthy => ("healthy", Exit::Valid),
         HealthState::Degraded => ("degraded", Exit::Invalid),
