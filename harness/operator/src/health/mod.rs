@@ -147,8 +147,13 @@ impl Operator<'_> {
         if seen.system.has_members {
             health.problems.extend(advise(seen, health.state).await);
         }
+        let needs_restart = certificates.state.max(configuration.state) > HealthState::Healthy;
         health.merge(certificates);
         health.merge(configuration);
+        if needs_restart && seen.members.iter().any(|now| now.voters.len() < 3) {
+            let hint = "with fewer than three voters, a restart interrupts writes: add voters first, or use --force";
+            health.problems.push(hint.into());
+        }
         Ok(health)
     }
 

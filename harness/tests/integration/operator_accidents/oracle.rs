@@ -240,7 +240,11 @@ impl Cluster {
 
     pub(super) fn configure_only(&mut self, node: u8) {
         self.editions += 1;
-        let mut file = format!("extends: {}\ndaemon: {{argv: [..., {}]}}\n", self.system(), self.latest_flag());
+        let mut file = format!(
+            "extends: {}\ndaemon: {{argv: [..., {}]}}\n",
+            self.system(),
+            self.latest_flag()
+        );
         if self.editions % 2 == 1 {
             file += "health: null\n";
             if self.api == Api::RaftNode {
@@ -337,6 +341,9 @@ impl Cluster {
                 .unwrap_or_default()
             {
                 assert!(!command.contains("--force"), "a majority has its data");
+                if command.contains("configure") && health.stdout.contains("add voters first") {
+                    self.ordeal("members set n1 n2 n3 n4");
+                }
                 self.ordeal(command);
             }
             health.code == Some(0)
