@@ -36,7 +36,7 @@ pub struct Manifest {
     /// The system whose `backup.save` has made the copy. None for the data folder of `ordeal-node`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub system: Option<String>,
-    /// The node that was copied. The backup can only be restored to a host with this number.
+    /// The node that was copied.
     pub node: u64,
     /// Each group's commit index when the backup began.
     pub committed: Vec<(u64, u64)>,
@@ -50,6 +50,11 @@ pub struct Manifest {
 }
 
 impl Manifest {
+    /// The id that the restored node must have, because it is part of the data.
+    pub(crate) fn bound_id(&self) -> Option<u64> {
+        self.system.is_none().then_some(self.node)
+    }
+
     /// The same, with the size and the digest of a file from an offset on.
     fn describing(&self, mut file: &File, offset: u64) -> io::Result<Self> {
         file.seek(SeekFrom::Start(offset))?;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, bail, ensure};
 use ordeal_control::Call;
 use ordeal_store::exit::UsageError;
-use ordeal_system::{Node, System};
+use ordeal_system::System;
 
 use super::verification::inspect;
 use super::{TIMEOUT, staging};
@@ -76,7 +76,8 @@ impl Job<'_> {
         let is_chosen = |host: &String| named.is_empty() || named.contains(host);
         let own = all
             .iter()
-            .find(|it| it.entry.id == id && it.standing == Standing::Deployed);
+            .find(|it| it.entry.id == id && it.standing == Standing::Deployed)
+            .filter(|_| self.restored().manifest.bound_id().is_some());
         let best = all
             .iter()
             .filter(|it| is_chosen(&it.host))
@@ -111,16 +112,20 @@ impl Job<'_> {
         seen: &Snapshot,
     ) -> anyhow::Result<(Supply, Record)> {
         let (operator, site) = (self.operator, self.operator.site);
-        let node = Node {
-            id: self.restored().manifest.node,
-            ..operator.node(operator.host(name)).clone()
-        };
+        let mut node = operator.node(operator.host(name)).clone();
+        let former_id = node.id;
+        node.id = self.restored().manifest.bound_id().unwrap_or(former_id);
         let supply = self.supply(vec![node.clone()], name, seen).await?;
         let mut record = site.record.borrow().clone();
         record.revision += 1;
         record.start_anew();
         for entry in &mut record.nodes {
             (entry.is_member, entry.pending) = (false, None);
+            // If the host gets another id, its former one must not claim the same name and addresses.
+            if entry.id == former_id {
+                entry.name.clear();
+                entry.addresses = None;
+            }
         }
         let supply = if let Some(supply) = supply.filter(|_| !site.is_test) {
             self.check_issuer()?;

@@ -73,7 +73,7 @@ fn play(api: Api, origin: Origin, default_steps: u64) {
             carried_out += u64::from(output.code == Some(0));
         }
         if random.random_ratio(1, 3) {
-            cluster.back_up();
+            cluster.back_up("");
         }
         cluster.test_tolerance(random);
         accident.remove_cause(&mut cluster);
@@ -197,8 +197,16 @@ fn a_voter_that_is_restored_refuses_the_old_sessions() {
 }
 
 #[test]
-fn a_voter_that_runs_etcd_is_backed_up_and_restored() {
-    if let Some(mut cluster) = Cluster::new(Api::Etcd, Origin::Grown) {
+fn a_voter_that_is_gone_for_good_is_restored_on_another_host() {
+    for api in [Api::Etcd, Api::RaftNode] {
+        let Some(mut cluster) = Cluster::new(api, Origin::Grown) else {
+            return;
+        };
+        cluster.back_up("--node n3");
+        Accident::ReinstalledHost.strike(&mut cluster, 3, 1);
+        for command in ["members remove n3", "members set n1 n2 n3"] {
+            cluster.checked_command(command).exits(0);
+        }
         cluster.go_back_to_backup();
         cluster.follow_advice();
     }

@@ -219,9 +219,9 @@ impl Cluster {
     }
 
     /// Nobody confirms anything, as under cron. A backup that fails must leave the one before it.
-    pub(super) fn back_up(&mut self) {
+    pub(super) fn back_up(&mut self, flags: &str) {
         let acknowledged = self.acknowledged.clone();
-        let backup = self.ordeal("cluster backup old.tgz --force");
+        let backup = self.ordeal(&format!("cluster backup old.tgz --force {flags}"));
         assert!(!backup.text().contains("paused"));
         if backup.code == Some(0) {
             self.saved = Some(acknowledged);
@@ -260,7 +260,7 @@ impl Cluster {
     pub(super) fn go_back_to_backup(&mut self) {
         let voters = self.voters();
         if self.saved.is_none() {
-            self.back_up();
+            self.back_up("");
         }
         self.write_in_sessions();
         self.write_in_sessions();
