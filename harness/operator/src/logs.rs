@@ -9,7 +9,7 @@ use ordeal_control::Session;
 use ordeal_control::cluster::Host;
 use ordeal_injector::agent::files::{Extent, ReadFile};
 
-use super::identity::Standing;
+use super::identity::{Identity, Standing};
 use super::job::{Event, Job};
 use super::plan::not_deployed;
 use super::target::hosts;
@@ -105,11 +105,15 @@ impl Job<'_> {
         let is_optional = nodes.is_empty() && opened.iter().any(Result::is_ok);
         let mut logs = Vec::new();
         for (host, opened) in chosen.iter().zip(opened) {
-            let standing = operator.site.identity(&host.name).standing;
+            let Identity {
+                standing, entry, ..
+            } = operator.site.identity(&host.name);
             match opened {
                 Ok(own) => logs.extend(own),
                 Err(error) if !is_optional => return Err(error),
-                Err(_) if matches!(standing, Standing::Blank | Standing::Unlisted) => {}
+                Err(_)
+                    if !entry.is_member
+                        || matches!(standing, Standing::Blank | Standing::Unlisted) => {}
                 Err(error) => self.user.tell(Event::Note(&format!("warning: {error:#}"))),
             }
         }

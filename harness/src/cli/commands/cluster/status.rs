@@ -100,7 +100,8 @@ pub(super) async fn status(operator: &Operator<'_>) -> (Value, String) {
             .iter()
             .map(|gauge| text(gauges.get(*gauge).map(|value| format!("{value:.0}"))));
         let end = [
-            text(lag.map(ToString::to_string)),
+            // A new leader takes a node that it has never heard from for empty.
+            text(lag.filter(|_| role != UNREACHABLE).map(ToString::to_string)),
             text(disk.map(|bytes| format!("{:.1} MB", bytes as f64 / 1e6))),
             text(free.map(|bytes| indicatif::DecimalBytes(bytes).to_string())),
             text(uptime.clone()),
