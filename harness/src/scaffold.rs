@@ -20,6 +20,23 @@ pub(crate) enum Language {
     Rust,
 }
 
+/// How the nodes of a new cluster find each other.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Formation {
+    /// Each node gets the list of all
+    Peers,
+    /// The first node starts alone, and the others join it
+    Join,
+}
+
+const PEERS: &str = r#"    - --peers
+    - "{% for peer in nodes %}{{ peer.address }}:{{ port }}{{ '' if loop.last else ',' }}{% endfor %}"
+"#;
+const JOIN: &str = r#"    - {when: node.id == 1, args: [--bootstrap]}
+    - {when: node.id > 1, args: [--join, "{{ nodes[0].address }}:{{ port }}"]}
+start_in_turn: true             # each node starts when the one before it is ready
+"#;
+
 impl Language {
     /// The client's source, as its name among the shipped files and its path in the new folder.
     fn source(self) -> (&'static str, &'static str) {
@@ -110,10 +127,18 @@ pub(crate) fn service_files(name: &str, stack: &Stack) -> anyhow::Result<Files> 
     files.into_iter().collect()
 }
 
-pub(crate) fn system_files(name: &str, exec: Option<Language>) -> anyhow::Result<Files> {
+pub(crate) fn system_files(
+    name: &str,
+    exec: Option<Language>,
+    formation: Formation,
+) -> anyhow::Result<Files> {
     check_system_name(name)?;
+    let system = match formation {
+        Formation::Peers => system_file(exec)?,
+        Formation::Join => system_file(exec)?.replace(PEERS, JOIN),
+    };
     let mut files = vec![
-        ("my-system.yaml", system_file(exec)?),
+        ("my-system.yaml", system),
         ("my-system-test.yaml", shipped_file("new/my-test.yaml")?),
         ("my-server", shipped_file("new/my-server.py")?),
     ];

@@ -13,6 +13,10 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 ADDRESS, PORT = sys.argv[sys.argv.index("--listen") + 1].rsplit(":", 1)
 # In a lab, the first node's address ends with 1.
 PRIMARY = sys.argv[sys.argv.index("--primary") + 1] if "--primary" in sys.argv else ADDRESS.rsplit(".", 1)[0] + ".1"
+for flag in {"--peers", "--join"} & set(sys.argv):
+    PRIMARY = sys.argv[sys.argv.index(flag) + 1].split(",")[0].rsplit(":", 1)[0]
+if "--bootstrap" in sys.argv:
+    PRIMARY = ADDRESS
 LOG = "/var/lib/my-system/data/log"
 
 values, lock = {}, threading.Lock()

@@ -5,10 +5,19 @@ install:
     - {from: ./my-server, to: /var/lib/my-system/my-server}
 data: [/var/lib/my-system/data] # created, and emptied before each run
 daemon:                         # runs as root, without a shell
-  argv: [/var/lib/my-system/my-server, --primary, "{{ nodes[0].address }}", --listen, "{{ node.address }}:{{ port }}"]
   log: /var/log/my-system.log
+  argv:
+    - /var/lib/my-system/my-server
+    - --listen
+    - "{{ node.address }}:{{ port }}"
+    - --peers
+    - "{% for peer in nodes %}{{ peer.address }}:{{ port }}{{ '' if loop.last else ',' }}{% endfor %}"
 ready: {http: {path: /ready}, answer: status == 200}
 leader: {http: {path: /status}, answer: json.leader}    # optional; a node's name, id or address
+promises:                       # what `ordeal try` and `ordeal hunt` hold it to
+  nodes: [3]                    # the sizes of its clusters
+  available_within: 10s         # a connected majority takes a write within this time
+  fails_over: false             # delete this line if your system elects a new leader
 client:
   http: {address: "http://{{ node.address }}:{{ port }}"}
   timeout: 2s

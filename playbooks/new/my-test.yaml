@@ -16,4 +16,3 @@ faults:
 expect:
   ok: {during: {read: 100, write: 100}}
   faults: {kill: 1, partition: 1}
-  recovery: 5s

@@ -50,6 +50,7 @@ fn dependant(plan: &Plan, path: &[String]) -> Option<String> {
                 || (Cast::is_needed_by(entry) && plan.system.servers().len() > 1)
                 || waits_for(entry, &|it| matches!(it, Until::Leader | Until::NewLeader))
         }
+        "members" => entry.fault.changes_members(),
         "gauges" => waits_for(entry, &|until| match (until, path.get(2)) {
             (Until::Status(expression), Some(gauge)) => expression.contains(gauge),
             (until, _) => matches!(until, Until::Status(_)),

@@ -1,17 +1,42 @@
 //! The plan of `ordeal try`, which calls each operation of a system once.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use ordeal_control::names;
 use ordeal_control::stderr::note;
 use ordeal_playbook::{Loaded, Playbook, SystemRef};
-use ordeal_runner::{Plan, placeholders};
+use ordeal_runner::{Plan, TriedOperation, placeholders};
 use ordeal_store::exit::UsageError;
 use ordeal_system::program::{Options, Script};
 use ordeal_system::workload::{Kind, Load};
 use ordeal_system::{check_parameters, compile, find, nodes_needed};
 use ordeal_yaml::source::Document;
 use ordeal_yaml::units::Count;
+
+use crate::Place;
+use crate::hunt::standard::search;
+
+/// A row for each reason why a hunt would leave something out.
+pub fn hunt_limits(
+    system: &str,
+    set: &BTreeMap<String, String>,
+    place: &Place,
+) -> Vec<TriedOperation> {
+    let omissions = match search(system, set, 1, &[], place) {
+        Ok(search) => search.omissions(),
+        // The system may only be meant for playbooks.
+        Err(why) => vec![("all of it".into(), format!("{why:#}"))],
+    };
+    let mut by_reason: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for (what, why) in omissions {
+        by_reason.entry(why).or_default().insert(what);
+    }
+    let rows = by_reason
+        .iter()
+        .map(|(why, all)| TriedOperation::skipped("hunt", &names::join(all, "; "), why));
+    rows.collect()
+}
 
 /// A playbook with every workload whose operations the system has, or else with these `programs`.
 /// Without a number of `nodes`, it has the smallest cluster of several that the system promises, or one node.
@@ -101,7 +126,7 @@ pub fn plan(
         // A single shared name, such as `read`, does not show that the workload is meant.
         if is_promised(&load) || defined.len() > 1 || defined.iter().any(|f| !tried.contains(f)) {
             note(format_args!(
-                "note: skipped the workload `{kind}`: the system does not define {}",
+                "note: skipped the workload `{kind}`: the system does not define {}; a playbook can do without that, with `mix:`",
                 missing.join(", ")
             ));
         }

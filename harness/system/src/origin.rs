@@ -21,6 +21,20 @@ impl System {
         }
     }
 
+    /// A key with its file and its line, such as "`once.init` (db.yaml:12)".
+    pub fn name_key(&self, path: &[impl AsRef<str>]) -> String {
+        let YamlError { file, place, .. } = self.error_at(path, String::new());
+        let keys: Vec<&str> = path.iter().map(AsRef::as_ref).collect();
+        let line = place
+            .map(|place| format!(":{}", place.line))
+            .unwrap_or_default();
+        format!(
+            "`{}` ({}{line})",
+            keys.join("."),
+            file.file_name().unwrap_or_default().display()
+        )
+    }
+
     /// Finds the expressions of probes that fail on every response. A run only reports those that it uses.
     pub fn check_expressions(&self) -> Result<(), YamlError> {
         let definition = &self.definition;

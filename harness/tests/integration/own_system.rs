@@ -65,6 +65,47 @@ fn an_answer_in_the_wrong_format_is_named_before_any_run() {
 }
 
 #[test]
+fn nodes_that_join_start_in_turn_and_try_says_what_stays_untested() {
+    let Some(lab) = Lab::up("join", 3) else {
+        return;
+    };
+    let text = new_system(&lab.folder, "my-db", &["--form", "join"]);
+    // The first node is slow to start, and the others exit unless it answers.
+    let joining = "import time\nif ADDRESS == PRIMARY: time.sleep(1)\nelse: http.client.HTTPConnection(PRIMARY, int(PORT)).connect()\nLOG = ";
+    let server = read(&lab.folder.join("my-db-server")).replace("LOG = ", joining);
+    lab.folder.write("my-db-server", server);
+    let text = text
+        .replace("[--join,", "[--refuse, --join,")
+        .replace("status == 404", "false");
+    lab.folder.write("my-db.yaml", text);
+    let rows = lab.ordeal("try my-db.yaml --json").exits(2).json();
+    let with = |key: &str, value: bool| -> String {
+        let rows = rows.as_array().unwrap().iter();
+        rows.filter(|row| row[key] == value)
+            .map(Value::to_string)
+            .collect()
+    };
+    assert_contains(&with("is_ok", false), &["before any write"]);
+    assert_contains(
+        &with("is_limited", true),
+        &["only the leader serves", "fails_over", "\"hunt\""],
+    );
+}
+
+#[test]
+fn nodes_that_form_no_cluster_fail_their_trial() {
+    let Some(lab) = Lab::up("apart", 3) else {
+        return;
+    };
+    let text = new_system(&lab.folder, "my-db", &[]);
+    lab.ordeal("try my-db.yaml").exits(0);
+    lab.folder
+        .write("my-db.yaml", text.replace("--peers", "--bootstrap"));
+    let rows = lab.ordeal("try my-db.yaml --json").exits(2).stdout;
+    assert_contains(&rows, &["does not reach this node", "name another leader"]);
+}
+
+#[test]
 fn our_own_node_passes_its_trial_with_the_values_of_set() {
     let Some(lab) = Lab::up("own", 1) else {
         return;

@@ -1,16 +1,17 @@
-//! The trial of all that is no operation: each probe on each node, a failover and a restart.
+//! The trial of all that is no operation: each probe on each node, the chores, a failover and a restart.
 
-use std::fmt::Display;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use futures::future::join_all;
 use ordeal_control::Control;
-use ordeal_system::{Deployment, Exchange, Members, Node, ProbeError, Probes, RaftProbe};
+use ordeal_system::{Deployment, Members, Node, ProbeError, Probes, RaftProbe};
+use ordeal_yaml::source::shortened;
 
 use super::TriedOperation;
-use crate::{Plan, gaps};
+use crate::Plan;
 
 /// How long a probe may take to work, such as until there is a leader.
 const PROBE_WITHIN: Duration = Duration::from_secs(5);
@@ -40,7 +41,13 @@ pub(super) async fn probes(plan: &Plan, probes: &Arc<Probes>) -> Result<Vec<Trie
         }
         let works = |key| all.iter().flatten().any(|it| it.0 == key && it.1.is_ok());
         let failures = probes.failures();
-        let is_done = failures.is_empty() && all.iter().flatten().all(|it| works(it.0));
+        let named = all.iter().flatten().filter(|(key, _)| *key == "leader");
+        let named = named
+            .flat_map(|(_, answer)| answer)
+            .filter(|name| plan.system.node(name).is_some());
+        let leaders: BTreeSet<&String> = named.collect();
+        let is_done =
+            failures.is_empty() && leaders.len() <= 1 && all.iter().flatten().all(|it| works(it.0));
         if !is_done && start.elapsed() < PROBE_WITHIN {
             tokio::time::sleep(INTERVAL).await;
             continue;
@@ -48,19 +55,33 @@ pub(super) async fn probes(plan: &Plan, probes: &Arc<Probes>) -> Result<Vec<Trie
         let mut rows = Vec::new();
         for (node, answers) in nodes.iter().zip(&all) {
             for (key, answer) in answers {
-                let mut row = row("probe", format!("{key} on {}", node.name), answer.as_ref());
-                let failure = failures.iter().find(|it| it.path[0] == *key);
-                row.is_ok = works(key) && failure.is_none();
-                let own = failure.filter(|it| it.node == node.name);
-                if let Some(failure) = own {
-                    let gap = gaps::of_probe(plan, failure);
-                    row.outcome =
-                        format!("fail {} ({}): {}", gap.subject, gap.place(), failure.error);
-                    let is_mistake = matches!(failure.error, ProbeError::Mistake(_));
-                    row.problem = is_mistake.then(|| "correct the system file".into());
+                let mut row = TriedOperation::new(
+                    "probe",
+                    format!("{key} on {}", node.name),
+                    answer.as_ref(),
+                );
+                let failures: Vec<_> = failures.iter().filter(|it| it.path[0] == *key).collect();
+                row.is_ok = works(key) && failures.is_empty();
+                let mut causes = Vec::new();
+                for failure in failures.iter().filter(|it| it.node == node.name) {
+                    causes.push(format!(
+                        "{}: {}",
+                        plan.system.name_key(&failure.path),
+                        failure.error
+                    ));
+                    if matches!(failure.error, ProbeError::Mistake(_)) {
+                        row.problem = Some("correct the system file".into());
+                    }
                 }
-                if let (false, Ok(answer), None) = (row.is_ok, answer, own) {
-                    row.outcome = format!("fail {answer}");
+                if let (false, true) = (row.is_ok, causes.is_empty()) {
+                    let key = plan.system.name_key(&key.split('.').collect::<Vec<_>>());
+                    causes.push(answer.clone().unwrap_or_else(|why| format!("{key}: {why}")));
+                }
+                if !row.is_ok {
+                    row.outcome = format!("fail {}", causes.join("\n"));
+                } else if *key == "leader" && leaders.len() > 1 {
+                    row.is_limited = true;
+                    row.outcome += "\nother nodes name another leader, which is only right for separate shards";
                 }
                 rows.push((*key, row));
             }
@@ -86,7 +107,38 @@ async fn answers(plan: &Plan, probes: &Probes, node: &Node) -> Vec<Answer> {
         answers.push(("gauges", gauges));
     }
     if let Some(state) = probes.state(node).await {
-        answers.push(("state", state.map(|(at, hash)| format!("{hash} at {at}"))));
+        answers.push(("state", state.map(describe_state)));
+    }
+    let alarms = probes.alarms(node).await.map(|alarms| match &alarms?[..] {
+        [] => Ok("none".into()),
+        alarms => Err(alarms.join(", ")),
+    });
+    let health = [
+        ("health.alarms", alarms),
+        (
+            "health.commit",
+            probes
+                .commit(node)
+                .await
+                .map(|it| it.map(|()| "committed".into())),
+        ),
+        (
+            "health.stored",
+            probes
+                .stored(node)
+                .await
+                .map(|it| it.map(|index| index.to_string())),
+        ),
+        (
+            "health.state",
+            probes
+                .replica_hash(node)
+                .await
+                .map(|it| it.map(describe_state)),
+        ),
+    ];
+    for (key, answer) in health {
+        answers.extend(answer.map(|answer| (key, answer.map_err(ProbeError::Unanswered))));
     }
     let raft = match RaftProbe::new(&plan.system, node) {
         Ok(Some(mut probe)) => probe.ask().await.map_err(ProbeError::Unanswered),
@@ -101,6 +153,52 @@ async fn answers(plan: &Plan, probes: &Probes, node: &Node) -> Vec<Answer> {
     answers
 }
 
+fn describe_state((position, hash): (String, String)) -> String {
+    format!("{} at {position}", shortened(hash, 24))
+}
+
+/// A row for each chore on one node.
+pub(super) async fn chores(plan: &Plan, probes: &Probes, node: &Node) -> Vec<TriedOperation> {
+    let mut rows = Vec::new();
+    for name in plan.system.definition.chores.keys() {
+        let done = probes.do_chore(name, node).await.map(|()| "done");
+        let done =
+            done.map_err(|why| format!("{}: {why}", plan.system.name_key(&["chores", name])));
+        rows.push(TriedOperation::new(
+            "chore",
+            format!("{name} on {}", node.name),
+            done,
+        ));
+    }
+    rows
+}
+
+/// The sections that only a run or an operator can try.
+pub(super) fn untried(plan: &Plan) -> impl Iterator<Item = TriedOperation> {
+    let definition = &plan.system.definition;
+    let sections = [
+        (
+            definition.members.is_some(),
+            "changes of members",
+            "the fault `membership`",
+        ),
+        (
+            !definition.faults.is_empty(),
+            "its own faults",
+            "the fault `command`",
+        ),
+        (
+            definition.backup.is_some(),
+            "backups",
+            "`ordeal cluster backup`",
+        ),
+    ];
+    let present = sections.into_iter().filter(|(is_present, ..)| *is_present);
+    present.map(|(_, what, how)| {
+        TriedOperation::skipped("cluster", what, &format!("try them with {how}"))
+    })
+}
+
 /// Kills the leader, or else the first server, and starts it again.
 pub(super) async fn restart(
     plan: &Plan,
@@ -110,14 +208,31 @@ pub(super) async fn restart(
 ) -> Result<Vec<TriedOperation>> {
     let (system, mut rows) = (&plan.system, Vec::new());
     let promises = &system.definition.promises;
-    if promises.exception("kill").is_some() {
-        return Ok(rows);
+    if let Some(why) = promises.exception("kill") {
+        return Ok(vec![TriedOperation::skipped(
+            "cluster",
+            "failover and restart",
+            &why,
+        )]);
     }
     let leader = probes.leader().await.and_then(|it| system.node(&it));
     let node = leader.unwrap_or(system.first_server());
     let name = &node.name;
     deployment.daemons()[name].kill(control.host(name)).await?;
-    if leader.is_some() && system.servers().len() > 2 && promises.fails_over != Some(false) {
+    let obstacles = [
+        (
+            promises.fails_over == Some(false),
+            "`promises.fails_over` is false, so no run expects one either",
+        ),
+        (leader.is_none(), "it needs a `leader` that works"),
+        (
+            system.servers().len() < 3,
+            "it needs three nodes: set `promises.nodes`, or use --nodes",
+        ),
+    ];
+    if let Some((_, why)) = obstacles.iter().find(|(applies, _)| *applies) {
+        rows.push(TriedOperation::skipped("cluster", "failover", why));
+    } else {
         let within = promises.available_within.map_or(FAILOVER_WITHIN, |it| it.0);
         let elected = async {
             let start = Instant::now();
@@ -130,10 +245,12 @@ pub(super) async fn restart(
         };
         let elected = tokio::time::timeout(within, elected).await.map_err(|_| {
             let seconds = within.as_secs();
-            format!("no new leader in {seconds} s; if that is by design, set `promises.fails_over: false`")
+            format!("no new leader in {seconds} s; check that `ready` waits until a node has joined, or set `promises.fails_over: false` if this is by design")
         });
-        let mut row = row("cluster", format!("failover from {name}"), elected.as_ref());
+        let mut row =
+            TriedOperation::new("cluster", format!("failover from {name}"), elected.as_ref());
         // That may be a bug of the system, and is no mistake in its file.
+        row.is_limited = !row.is_ok;
         row.is_ok |= promises.available_within.is_none();
         rows.push(row);
     }
@@ -142,23 +259,10 @@ pub(super) async fn restart(
         .while_running(node, probes.wait_ready(node))
         .await;
     let ready = ready.map(|()| "ready").map_err(|it| format!("{it:#}"));
-    rows.push(row("cluster", format!("restart of {name}"), ready));
+    rows.push(TriedOperation::new(
+        "cluster",
+        format!("restart of {name}"),
+        ready,
+    ));
     Ok(rows)
-}
-
-fn row(
-    kind: &'static str,
-    operation: String,
-    answer: Result<impl Display, impl Display>,
-) -> TriedOperation {
-    TriedOperation {
-        workload: kind,
-        operation,
-        exchange: Exchange::default(),
-        is_ok: answer.is_ok(),
-        position: 0,
-        is_empty: false,
-        outcome: answer.map_or_else(|why| format!("fail {why}"), |it| format!("ok {it}")),
-        problem: None,
-    }
 }

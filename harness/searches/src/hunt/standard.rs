@@ -33,6 +33,15 @@ impl Search {
         self.stages != [Stage::Episodes]
     }
 
+    /// What it leaves out whatever its runs show, each with the reason.
+    pub(crate) fn omissions(&self) -> Vec<(String, String)> {
+        let dropped = self.dropped.iter().map(|dropped| match &dropped.fault {
+            Some(fault) => (format!("the fault {fault}"), dropped.reason.clone()),
+            None => (dropped.scenario.clone(), dropped.reason.clone()),
+        });
+        dropped.chain(self.scenes.omissions()).collect()
+    }
+
     pub fn of_playbooks(plans: Vec<Plan>, dropped: Vec<Dropped>) -> Search {
         Search {
             plans,

@@ -7,12 +7,15 @@ use ordeal_control::cluster::compose::{Stack, files_of};
 use ordeal_system::shipped;
 
 use crate::cli::{Context, Exit};
-use crate::scaffold::{Language, service_files, system_files, workload_files, write_all};
+use crate::scaffold::{
+    Formation, Language, service_files, system_files, workload_files, write_all,
+};
 
 /// Write the first files for a system or a workload of your own
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  \
     ordeal new system my-db\n  \
+    ordeal new system my-db --form join\n  \
     ordeal new system my-db --exec python --folder tests/my-db\n  \
     ordeal new system --from compose.yaml\n  \
     ordeal new workload my-semaphore\n\n\
@@ -42,6 +45,15 @@ enum NewCommand {
         /// The system does not speak HTTP: write a client program in this language, too
         #[arg(long, value_name = "LANGUAGE")]
         exec: Option<Language>,
+
+        /// How the nodes form a cluster
+        #[arg(
+            long,
+            value_name = "WAY",
+            default_value = "peers",
+            conflicts_with = "from"
+        )]
+        form: Formation,
 
         /// Folder for the files
         #[arg(long, default_value = ".")]
@@ -85,10 +97,12 @@ impl New {
                 name,
                 http,
                 exec,
+                form,
                 folder,
                 ..
             } => {
-                let mut files = system_files(&name.unwrap_or_default(), exec.filter(|_| !http))?;
+                let mut files =
+                    system_files(&name.unwrap_or_default(), exec.filter(|_| !http), form)?;
                 // Several systems can share a folder, and its rows.
                 if folder.join(shipped::ROWS).exists() {
                     files.retain(|(path, _)| !Path::new(path).starts_with(shipped::ROWS));

@@ -15,7 +15,7 @@ use crate::cli::{Context, Exit, UsageError};
 const SHOWN_MAX: usize = 400;
 const COLUMNS_MAX: u16 = 100;
 
-/// Start a system, and try each operation, each probe, a failover and a restart
+/// Start a system, and try each operation, probe and chore, a failover and a restart
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  \
     ordeal try my-system.yaml\n  \
@@ -62,7 +62,14 @@ impl Try {
             let logs = tempfile::tempdir()?;
             launcher.block_on(try_operations(&plan, cluster, logs.path(), progress))
         });
-        let tried = tried?.cleanly()?;
+        let mut tried = tried?.cleanly()?;
+        if self.workload.is_empty() {
+            tried.extend(tryout::hunt_limits(
+                &self.system,
+                &self.set.values(),
+                &context.place(),
+            ));
+        }
         context.print(&tried, text(&tried))?;
         Ok(if tried.iter().any(|one| one.problem.is_some()) {
             Exit::Harness
@@ -78,7 +85,11 @@ fn text(tried: &[TriedOperation]) -> String {
     let mut table = table(["", "tried", "result"]);
     table.set_width(table.width().unwrap_or(COLUMNS_MAX).min(COLUMNS_MAX));
     for one in tried {
-        let mark = if one.is_ok { "✓" } else { "✗" };
+        let mark = match (one.is_ok, one.is_limited) {
+            (true, false) => "✓",
+            (true, true) => "!",
+            (false, _) => "✗",
+        };
         let short = |text: &str| shortened(text.to_owned(), SHOWN_MAX);
         let mut lines = vec![short(&one.outcome)];
         lines.extend(one.problem.clone());
@@ -90,6 +101,10 @@ fn text(tried: &[TriedOperation]) -> String {
     }
     let failed = tried.iter().filter(|one| !one.is_ok).count();
     let summary = match failed {
+        0 if tried.iter().any(|one| one.is_limited) => {
+            "No mistake was found. The rows with ! show what is doubtful, or stays untested."
+                .to_owned()
+        }
         0 => "Everything has succeeded.".to_owned(),
         _ => format!(
             "{failed} of {} have failed; see the rows with ✗.",

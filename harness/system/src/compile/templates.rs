@@ -112,6 +112,9 @@ impl Check<'_> {
             let mut local = self.with_names(&[]);
             local.contexts.push(Value::from(()));
             local.commands(&build.commands, &at.join("build").join("commands"))?;
+            if let Some(when) = &build.when {
+                local.expression(when, &at.join("build").join("when"))?;
+            }
         }
         for (index, upload) in install.upload.iter().enumerate() {
             let (at, mode) = (at.join("upload").join(index), &upload.mode);
@@ -132,6 +135,11 @@ impl Check<'_> {
 
     fn deployment(&self, root: &Cursor) -> Result<(), YamlError> {
         let definition = &self.system.definition;
+        if definition.start_in_turn && definition.daemon.is_none() {
+            return Err(root
+                .join("start_in_turn")
+                .error("needs `daemon`; roles start in their own order"));
+        }
         self.texts(&definition.files, &root.join("files"))?;
         self.commands(&definition.prepare, &root.join("prepare"))?;
         self.commands(&definition.settle, &root.join("settle"))?;
@@ -325,8 +333,12 @@ impl Check<'_> {
 
     fn faults(&self, root: &Cursor) -> Result<(), YamlError> {
         let definition = &self.system.definition;
-        if let (Some(_), Some(node)) = (&definition.messages, self.system.nodes.first()) {
+        if let (Some(messages), Some(node)) = (&definition.messages, self.system.nodes.first()) {
             let at = root.join("messages").join("ports");
+            messages
+                .ports
+                .iter()
+                .try_for_each(|port| self.text(port, &at))?;
             at.check(self.system.message_ports(node))?;
         }
         for (name, fault) in &definition.faults {

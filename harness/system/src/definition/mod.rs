@@ -58,6 +58,10 @@ pub struct Definition {
     /// The program that each node runs. Without any, the nodes are the services of the Compose file that
     /// `--on` names.
     pub daemon: Option<DaemonDefinition>,
+    /// For a cluster whose first node starts alone, and is joined by the others: each node gets its first start when the
+    /// one before it is ready.
+    #[serde(default)]
+    pub start_in_turn: bool,
     /// Instead of `daemon`: several programs, on the same nodes or on different ones. They start in this
     /// order.
     #[serde(default)]

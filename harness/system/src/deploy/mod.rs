@@ -193,7 +193,8 @@ impl Deployment {
             &self.system.definition.once,
             Settings::new(&self.system, first),
         );
-        self.commands(first, &once.prepare, &settings).await
+        self.commands(first, &["once", "prepare"], &once.prepare, &settings)
+            .await
     }
 
     /// Kills the daemons, and makes the nodes as they were after [`install`](Self::install).
@@ -224,7 +225,9 @@ impl Deployment {
         let nodes: Vec<&Node> = self.system.nodes.iter().collect();
         let once = &self.system.definition.once;
         for attempts_left in (0..=once.redeploy).rev() {
-            if self.system.definition.roles.is_empty() {
+            if self.system.definition.start_in_turn {
+                self.start_in_turn(probes).await?;
+            } else if self.system.definition.roles.is_empty() {
                 self.start_all(&nodes).await?;
             } else {
                 self.start_roles(probes).await?;
@@ -445,7 +448,8 @@ impl Deployment {
             session.write_file(&file, text, 0o644).await?;
         }
         settings.system.write_certificate(session, node).await?;
-        self.commands(node, &definition.prepare, settings).await?;
+        self.commands(node, &["prepare"], &definition.prepare, settings)
+            .await?;
         self.adopt(&node.name).await?;
         self.sync(node).await
     }
@@ -484,6 +488,7 @@ impl Deployment {
     async fn commands(
         &self,
         node: &Node,
+        keys: &[&str],
         commands: &[Vec<Argument>],
         settings: &Settings,
     ) -> Result<()> {
@@ -493,7 +498,8 @@ impl Deployment {
             // The command's conditions can omit all of its arguments.
             if !argv.is_empty() {
                 let call = Call::new(argv).limit(self.system.definition.setup_timeout());
-                self.session(&node.name).run_with(call).await?;
+                let done = self.session(&node.name).run_with(call).await;
+                done.with_context(|| format!("{} has failed", self.system.name_key(keys)))?;
             }
         }
         Ok(())

@@ -29,6 +29,16 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 pub struct InitFailed(String);
 
 impl Deployment {
+    pub(super) async fn start_in_turn(&self, probes: &Probes) -> Result<()> {
+        for node in &self.system.nodes {
+            self.start_all(&[node]).await?;
+            if !node.joins {
+                self.while_running(node, probes.wait_ready(node)).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Starts the daemons of one role after the other, each role when the one before is ready.
     pub(super) async fn start_roles(&self, probes: &Probes) -> Result<()> {
         let waits = |node: &Node| node.joins && self.system.starts_when_added();
@@ -49,7 +59,8 @@ impl Deployment {
             nodes.retain(|node| !node.joins);
             let ready = role.ready.as_ref().unwrap_or(&self.system.definition.ready);
             if let Some(first) = nodes.first() {
-                self.initialise(first, &role.init, ready.within.0).await?;
+                self.initialise(first, &["roles", name, "init"], &role.init, ready.within.0)
+                    .await?;
             }
             let waiting = nodes
                 .iter()
@@ -76,6 +87,7 @@ impl Deployment {
         let (nodes, definition) = (&self.system.nodes, &self.system.definition);
         self.initialise(
             self.system.first_server(),
+            &["once", "init"],
             &definition.once.init,
             definition.ready.within.0,
         )
@@ -87,7 +99,10 @@ impl Deployment {
                 return Ok(());
             }
             let settings = Settings::new(&self.system, node);
-            match self.commands(node, &definition.settle, &settings).await {
+            match self
+                .commands(node, &["settle"], &definition.settle, &settings)
+                .await
+            {
                 Ok(()) => Ok(()),
                 Err(error) => Err(self.with_logs(format!("{error:#}"), [node]).await),
             }
@@ -108,7 +123,10 @@ impl Deployment {
             };
             settings.context = minijinja::context! { leader, ..settings.context };
         }
-        match self.commands(first, &once.settle, &settings).await {
+        match self
+            .commands(first, &["once", "settle"], &once.settle, &settings)
+            .await
+        {
             Ok(()) => Ok(Ok(())),
             Err(error) => Ok(Err(self.with_logs(format!("{error:#}"), [first]).await)),
         }
@@ -118,6 +136,7 @@ impl Deployment {
     async fn initialise(
         &self,
         node: &Node,
+        keys: &[&str],
         commands: &[Vec<Argument>],
         within: Duration,
     ) -> Result<()> {
@@ -125,7 +144,7 @@ impl Deployment {
         for command in commands.chunks(1) {
             let repeating = async {
                 let start = Instant::now();
-                while let Err(last) = self.commands(node, command, &settings).await {
+                while let Err(last) = self.commands(node, keys, command, &settings).await {
                     if start.elapsed() >= within {
                         let (name, within) = (&node.name, within.as_secs_f64());
                         return Err(format!(

@@ -1,5 +1,6 @@
 //! Reads the members of a system from its nodes, and changes them.
 
+mod audit;
 mod change;
 pub(crate) mod configuration;
 mod newcomers;
@@ -14,11 +15,11 @@ use minijinja::value::{Serde, Value};
 
 use self::configuration::Configuration;
 use crate::definition::{MembersDefinition, Query};
-use crate::probe::query::CompiledQuery;
+use crate::probe::query::{CompiledQuery, Response};
 use crate::probe::{leaders, likeliest_leader};
 use crate::template::Expr;
 use crate::template::variables::{NODE, PROBE};
-use crate::{Deployment, Node, Probes, System};
+use crate::{Deployment, Node, ProbeError, Probes, System};
 
 /// Reads and changes the members of a running system.
 #[derive(Debug)]
@@ -204,16 +205,30 @@ impl Members {
 
     /// A node's response to the view's query, as expressions see it.
     async fn answer(&self, node: &Node) -> Result<Value, String> {
-        let (response, variables) = self.probes.send(&self.view.query, node).await?;
+        Ok(self.ask_view(node).await?.1)
+    }
+
+    async fn ask_view(&self, node: &Node) -> Result<(Response, Value), ProbeError> {
+        let (response, variables) = self
+            .probes
+            .send_as("members", &self.view.query, node)
+            .await?;
         // A command works even if the daemon is down.
         if matches!(self.view.query, CompiledQuery::Command(_)) && !response.is_success {
-            return Err(format!("the command failed with {}", response.summary()));
+            let failed = Err(ProbeError::Unanswered(format!(
+                "the command failed with {}",
+                response.summary()
+            )));
+            self.probes.note(&["members"], node, &response, &failed);
+            return failed;
         }
-        Ok(variables)
+        Ok((response, variables))
     }
 
     async fn report(&self, node: &Node) -> Result<NodeReport, String> {
-        self.read(&node.name, self.answer(node).await?)
+        let (response, variables) = self.ask_view(node).await?;
+        self.audit(node, &response, &variables);
+        self.read(&node.name, variables)
     }
 
     fn read(&self, node: &str, answer: Value) -> Result<NodeReport, String> {

@@ -72,6 +72,6 @@ impl Probes {
         if !response.is_success {
             return Err(format!("its response has {}", response.summary()));
         }
-        probe.answer.eval(&response.variables(&context))
+        Ok(response.read(&probe.answer, &response.variables(&context))?)
     }
 }

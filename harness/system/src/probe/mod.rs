@@ -342,7 +342,7 @@ impl Probes {
     }
 
     /// Notes what a probe has made of a response.
-    fn note<T>(
+    pub(crate) fn note<T>(
         &self,
         path: &[&str],
         node: &Node,
@@ -357,7 +357,7 @@ impl Probes {
     }
 
     /// Sends the probe with this key of the system file, and notes if there is no response.
-    async fn send_as(
+    pub(crate) async fn send_as(
         &self,
         key: &str,
         query: &CompiledQuery,
@@ -387,7 +387,11 @@ impl Probes {
 fn position_and_hash(answer: &Value) -> Result<(String, String), String> {
     let parts: Vec<Value> = answer.try_iter().into_iter().flatten().collect();
     match &parts[..] {
-        [position, hash] if !position.is_undefined() && !hash.is_undefined() => {
+        [position, hash]
+            if answer.kind() != ValueKind::String
+                && !position.is_undefined()
+                && !hash.is_undefined() =>
+        {
             Ok((position.to_string(), hash.to_string()))
         }
         _ => Err(format!(

@@ -77,6 +77,14 @@ impl Scenes {
 
     /// What would enable the scenes that are left out. That which enables the most comes first.
     pub(in super::super) fn suggestions(&self) -> Vec<String> {
+        let omissions = self.omissions().into_iter();
+        omissions
+            .map(|(scenes, need)| format!("{scenes}: {need}"))
+            .collect()
+    }
+
+    /// The same, as pairs of some scenes and their need.
+    pub(in super::super) fn omissions(&self) -> Vec<(String, String)> {
         let mut by_need: BTreeMap<String, Vec<&str>> = BTreeMap::new();
         for first in self
             .by_name()
@@ -93,7 +101,7 @@ impl Scenes {
         all.into_iter()
             .map(|(need, names)| {
                 let noun = if names.len() == 1 { "scene" } else { "scenes" };
-                format!("{noun} {}: {need}", names.join(", "))
+                (format!("{noun} {}", names.join(", ")), need)
             })
             .collect()
     }
