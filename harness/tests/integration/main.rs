@@ -49,6 +49,7 @@ mod run_services;
 mod run_sources;
 mod run_system_files;
 mod run_systems;
+mod sabotage;
 #[path = "../support/mod.rs"]
 mod support;
 mod system_extends;

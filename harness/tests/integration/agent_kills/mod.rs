@@ -50,6 +50,18 @@ fn sh(lab: &Lab, node: &str, script: &str) -> String {
     lab.exec(node, &["sh", "-c", script]).stdout
 }
 
+/// Puts `relay.py` in the place of the agent of n1, and starts a bystander there.
+pub(crate) fn insert_relay(lab: &Lab) {
+    lab.with_control(async |_, control| {
+        let (n1, agent) = (control.host("n1"), "/opt/ordeal/ordeal-agent");
+        scene::idle().start(n1).await.unwrap();
+        n1.run(["mv", agent, "/opt/real-agent"]).await.unwrap();
+        n1.write_file(agent, include_str!("relay.py"), 0o755)
+            .await
+            .unwrap();
+    });
+}
+
 /// Returns false if the run has ended without the kill.
 fn run(lab: &Lab, victim: &str, moment: &str, number: usize) -> bool {
     sh(
@@ -109,14 +121,7 @@ fn survives_the_death_of(victim: &str) {
         return;
     };
     lab.folder.write("system.yaml", SYSTEM);
-    lab.with_control(async |_, control| {
-        let (n1, agent) = (control.host("n1"), "/opt/ordeal/ordeal-agent");
-        scene::idle().start(n1).await.unwrap();
-        n1.run(["mv", agent, "/opt/real-agent"]).await.unwrap();
-        n1.write_file(agent, include_str!("relay.py"), 0o755)
-            .await
-            .unwrap();
-    });
+    insert_relay(&lab);
     assert!(!run(&lab, victim, "before", 0));
     let requests = sh(&lab, "n1", "cat /opt/requests");
     let mut moments: Vec<_> = (1..=requests.lines().count())

@@ -2,6 +2,7 @@
 """Takes the agent's place on a node of a lab, passes its frames on, and kills something at one request.
 
 /opt/plan has `VICTIM before|after NUMBER`. /opt/requests gets the name of each request, and /opt/struck appears at the kill.
+With `refuse|garble NAME 0`, the relay itself answers all requests of that name.
 """
 
 import os
@@ -12,7 +13,8 @@ import threading
 from pathlib import Path
 
 AGENT = "/opt/real-agent"
-REQUEST, CREDIT, PING = 1, 7, 4
+REQUEST, CREDIT, PING, REPLY, REJECTION = 1, 7, 4, 8, 9
+ANSWERS = {"refuse": (REJECTION, b'{"Failed": "saboteur"}'), "garble": (REPLY, b"saboteur")}
 KILLS = {
     "agent": "pkill -9 -x ordeal-agent",
     "connection": "pkill -9 -f '^sshd[^:]*: root'",
@@ -42,6 +44,11 @@ def relay(source, target):
         if kind == REQUEST:
             with open("/opt/requests", "ab") as requests:
                 requests.write(payload.split()[0] + b"\n")
+            if victim in ANSWERS and payload.split()[0].decode() == moment:
+                kind, payload = ANSWERS[victim]
+                sys.stdout.buffer.write(struct.pack(">BQI", kind, number, len(payload)) + payload)
+                sys.stdout.buffer.flush()
+                continue
             if Path("/opt/requests").read_text().count("\n") == int(count):
                 chosen.add(number)
         if number in chosen and (moment == "before" or kind > PING and kind != CREDIT):
