@@ -25,6 +25,9 @@ pub enum ClusterError {
     DiskNeedsRoot,
     #[error("{0} is not installed; run `ordeal doctor --fix`")]
     MissingTool(&'static str),
+    /// Has a line for each engine that was tried.
+    #[error("cannot run the services: no container engine works here{0}")]
+    NoEngine(String),
     #[error("invalid lab name {0:?}: expected 1 to 24 characters from a-z, 0-9 and '-'")]
     BadName(String),
     #[error("invalid number of nodes {nodes}: expected 1 to {max}")]

@@ -106,26 +106,35 @@ impl<'a> Login<'a> {
                 user: self.user,
             }
         } else if output.contains("must have a tty to run sudo") {
-            self.failure(format!(
-                "sudo has the setting `requiretty`; run this on the host as root: \
+            self.obstacle(
+                "sudo has the setting `requiretty`",
+                format!(
+                    "run this on the host as root: \
                  echo 'Defaults:{} !requiretty' > /etc/sudoers.d/ordeal-tty",
-                self.user
-            ))
+                    self.user
+                ),
+            )
         } else if output.contains("sudo: process ") && output.contains("unexpected status") {
-            self.failure(format!(
-                "sudo traces all that it starts (`log_subcmds` or `intercept`); run this on the host as root: \
+            self.obstacle(
+                "sudo traces all that it starts (`log_subcmds` or `intercept`)",
+                format!(
+                    "run this on the host as root: \
                  echo 'Defaults:{} !log_subcmds, !intercept' > /etc/sudoers.d/ordeal-trace",
-                self.user
-            ))
+                    self.user
+                ),
+            )
         } else if output.contains("is not allowed to execute") {
-            self.failure(format!(
-                "sudoers does not let {} run `env` as root; allow ALL commands, without exceptions",
-                self.user
-            ))
+            self.obstacle(
+                &format!("sudoers does not let {} run `env` as root", self.user),
+                "allow ALL commands, without exceptions".into(),
+            )
         } else if output.trim().is_empty() {
             ControlError::no_shell(self.host, "the connection was closed")
         } else if output.contains("timeout") {
-            self.failure("`timeout` is missing, or is that of busybox; install the package coreutils, with `apk add coreutils` on Alpine".into())
+            self.obstacle(
+                "`timeout` is missing, or is that of busybox",
+                "install the package coreutils, with `apk add coreutils` on Alpine".into(),
+            )
         } else {
             self.failure(output.trim().into())
         })
@@ -135,6 +144,15 @@ impl<'a> Login<'a> {
         ControlError::Agent {
             host: self.host.name.clone(),
             why,
+            fix: None,
+        }
+    }
+
+    fn obstacle(&self, why: &str, fix: String) -> ControlError {
+        ControlError::Agent {
+            host: self.host.name.clone(),
+            why: why.into(),
+            fix: Some(fix),
         }
     }
 

@@ -13,7 +13,7 @@ use crate::cluster::{Access, Host, Ssh};
 
 #[derive(Debug, thiserror::Error)]
 pub enum ControlError {
-    #[error("cannot connect to {host} ({address}): {problem}: {output}; {advice}")]
+    #[error("{}", self.with_fix())]
     Connect {
         host: String,
         address: String,
@@ -53,12 +53,13 @@ pub enum ControlError {
         command: String,
         why: Rejection,
     },
-    #[error("{host}: cannot start the agent: {why}")]
-    Agent { host: String, why: String },
-    #[error(
-        "{host}: user {user} cannot use sudo without a password; run this on the host as root: \
-         echo '{user} ALL=(root) NOPASSWD: ALL' > /etc/sudoers.d/ordeal"
-    )]
+    #[error("{}", self.with_fix())]
+    Agent {
+        host: String,
+        why: String,
+        fix: Option<String>,
+    },
+    #[error("{}", self.with_fix())]
     Sudo { host: String, user: String },
     /// A value that could inject options into the `ssh` configuration.
     #[error(
@@ -70,10 +71,7 @@ pub enum ControlError {
         what: &'static str,
         value: String,
     },
-    #[error(
-        "{host} is the jump host of {of}, so it cannot be a node; remove it from the inventory, or \
-         select a group without it"
-    )]
+    #[error("{}", self.with_fix())]
     JumpHost { host: String, of: String },
     /// An error on this machine.
     #[error("{what}")]
@@ -173,6 +171,44 @@ impl ConnectProblem {
 }
 
 impl ControlError {
+    /// What has failed, and what to do about it if that is known.
+    pub fn problem_and_fix(&self) -> (String, Option<String>) {
+        match self {
+            Self::Connect {
+                host,
+                address,
+                problem,
+                output,
+                advice,
+            } => (
+                format!("cannot connect to {host} ({address}): {problem}: {output}"),
+                Some(advice.clone()),
+            ),
+            Self::Agent { host, why, fix } => (
+                format!("{host}: cannot start the agent: {why}"),
+                fix.clone(),
+            ),
+            Self::Sudo { host, user } => (
+                format!("{host}: user {user} cannot use sudo without a password"),
+                Some(format!(
+                    "run this on the host as root: echo '{user} ALL=(root) NOPASSWD: ALL' > /etc/sudoers.d/ordeal"
+                )),
+            ),
+            Self::JumpHost { host, of } => (
+                format!("{host} is the jump host of {of}, so it cannot be a node"),
+                Some("remove it from the inventory, or select a group without it".into()),
+            ),
+            other => (other.to_string(), None),
+        }
+    }
+
+    fn with_fix(&self) -> String {
+        match self.problem_and_fix() {
+            (problem, Some(fix)) => format!("{problem}; {fix}"),
+            (problem, None) => problem,
+        }
+    }
+
     /// Classifies the error of a failed connection.
     pub(super) fn connect(host: &Host, error: &openssh::Error) -> Self {
         let source = std::error::Error::source(error);

@@ -104,6 +104,7 @@ impl Session {
             Err(ControlError::Agent {
                 host: self.name().into(),
                 why: error.to_string(),
+                fix: None,
             })
         })
     }

@@ -47,12 +47,9 @@ impl Engine {
                 stack.services.iter().map(|it| &it.image).filter(has).count()
             });
         }
-        engines.pop().ok_or_else(|| {
-            failed(&format!(
-                "no container engine works here{}",
-                problems.concat()
-            ))
-        })
+        engines
+            .pop()
+            .ok_or_else(|| ClusterError::NoEngine(problems.concat()))
     }
 
     fn examine(name: &str) -> Result<Self, String> {
