@@ -26,9 +26,13 @@ pub async fn examine_hosts(cluster: &Cluster, needs: &Needs) -> Result<Vec<Findi
     let (control, errors) = Control::connect_reachable(cluster).await?;
     let control = Arc::new(control);
     let unreachable = errors.iter().map(|error| {
-        let text = error.to_string();
-        let (found, fix) = text.rsplit_once("; ").unwrap_or((&text, ""));
-        Finding::bad(error.host().unwrap_or("ssh"), "ssh", found, fix)
+        let (found, fix) = error.problem_and_fix();
+        Finding::bad(
+            error.host().unwrap_or("ssh"),
+            "ssh",
+            found,
+            fix.unwrap_or_default(),
+        )
     });
     let mut findings: Vec<Finding> = unreachable.collect();
     // Before the other checks, which would make the round trip longer.
@@ -208,6 +212,7 @@ async fn network_faults(
             subject,
             errors.as_deref(),
             host.distribution(),
+            host.can_filter_packets(),
         ));
     }
     Ok(findings)

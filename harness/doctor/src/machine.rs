@@ -140,6 +140,7 @@ fn network_faults() -> Vec<Finding> {
             subject,
             errors.as_deref(),
             Distribution::of_this_machine(),
+            programs::find("iptables").is_some(),
         )
     });
     findings.collect()

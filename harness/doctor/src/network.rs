@@ -48,6 +48,7 @@ impl Trial {
         (subject, grade): (&str, Grade),
         errors: Option<&str>,
         distribution: Distribution,
+        has_iptables: bool,
     ) -> Finding {
         let Some(errors) = errors else {
             return Finding::good(place, subject, "works");
@@ -64,10 +65,10 @@ impl Trial {
             .lines()
             .next()
             .unwrap_or("failed without output");
-        let fix = if found.ends_with("not found") {
-            distribution.install(&["iptables"])
-        } else {
+        let fix = if has_iptables {
             distribution.load_modules(&modules)
+        } else {
+            distribution.install(&["iptables"])
         };
         Finding::bad(place, subject, found, fix).graded(grade)
     }

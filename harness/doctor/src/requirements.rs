@@ -115,11 +115,11 @@ async fn examine_host(
     }
     for (system, node) in needs.nodes_on(host) {
         let conflicts = system.conflicts(session, node).await?;
-        findings.extend(conflicts.refused.iter().map(|why| {
-            let unless = (why.as_str(), "name another path in the system file");
-            let (found, fix) = why.rsplit_once("; ").unwrap_or(unless);
-            Finding::bad(host, "paths", found, fix)
-        }));
+        findings.extend(
+            conflicts.refused.iter().map(|why| {
+                Finding::bad(host, "paths", why, "name another path in the system file")
+            }),
+        );
         findings.extend(conflicts.moved.iter().map(|(folder, aside)| {
             let found = format!("{folder} has files that Ordeal did not write");
             let fix = format!("a run renames it to {aside}");
