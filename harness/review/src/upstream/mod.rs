@@ -14,7 +14,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
-use ordeal_checker::transactions::NamedLevel;
 use ordeal_store::record::Setup;
 use ordeal_store::verdict::failure::Failure;
 use ordeal_store::verdict::{
@@ -158,7 +157,7 @@ impl Issue<'_> {
             CRASHES => "a server crashes",
             _ => &finding,
         };
-        let promise = match promise_of_workload(&property.name, &property.report.model) {
+        let promise = match promise_of_workload(property) {
             Some(promise) if self.failure.anomaly() == Some("resurrected") => {
                 format!("{promise} What was removed must not return after the faults below.")
             }
@@ -360,13 +359,13 @@ fn activity(kind: Kind) -> &'static str {
 }
 
 /// What the property of a built-in workload demands, at the level and with the model that were checked.
-fn promise_of_workload(property: &str, model: &str) -> Option<String> {
-    let (kind, check) = property.split_once(": ").unwrap_or((property, model));
-    let kind = Kind::named(kind)?;
-    Some(match check.parse::<NamedLevel>() {
-        _ if check == kind.model() => kind.about().to_owned(),
-        Ok(level) => format!("{} They must satisfy the level {level}.", activity(kind)),
-        Err(_) => format!(
+fn promise_of_workload(property: &Property) -> Option<String> {
+    let kind = Kind::named(property.workload.as_ref()?)?;
+    let check = &property.report.model;
+    Some(match &property.level {
+        Some(level) => format!("{} They must satisfy the level {level}.", activity(kind)),
+        None if check == kind.model() => kind.about().to_owned(),
+        None => format!(
             "{} The history must pass the check \"{check}\".",
             activity(kind)
         ),
@@ -395,14 +394,20 @@ mod tests {
 
     #[test]
     fn a_workload_promises_only_what_was_checked() {
-        let promise = |property, model| promise_of_workload(property, model).unwrap();
+        // As an earlier release has stored it, with the workload and the level only in its name.
+        let of_stored = |name, model| {
+            let report = ordeal_checker::Report::new(model, ordeal_checker::Verdict::Invalid);
+            let stored = serde_json::json!(Property::from_report(name, report));
+            promise_of_workload(&serde_json::from_value(stored).unwrap())
+        };
+        let promise = |name, model| of_stored(name, model).unwrap();
         assert!(
             promise("append: serializable", "list-append")
                 .ends_with("them. They must satisfy the level serializable.")
         );
         assert!(promise("register", "register").contains("linearizable"));
         assert!(!promise("register: mine.py", "mine.py").contains("linearizable"));
-        assert_eq!(promise_of_workload("settlement", "mine.py"), None);
+        assert_eq!(of_stored("settlement", "mine.py"), None);
     }
 
     #[test]

@@ -99,12 +99,17 @@ pub fn failures(properties: &[Property]) -> Vec<String> {
 /// that is not its first.
 fn property(part: &Part, is_first: bool, model: Option<Model>, report: Report) -> Property {
     let level = part.level.unwrap_or(Expect::default().level.into());
-    let name = match model.filter(|it| it.takes_level(level)) {
-        Some(_) => format!("{}: {level}", part.kind),
+    let level = model
+        .filter(|it| it.takes_level(level))
+        .map(|_| level.to_string());
+    let name = match &level {
+        Some(level) => format!("{}: {level}", part.kind),
         None if is_first => part.kind.clone(),
         None => format!("{}: {}", part.kind, report.model),
     };
     let mut property = Property::from_report(&name, report);
+    property.workload = Some(part.kind.clone());
+    property.level = level;
     if property.is_observed() {
         property.name = format!("workload {name}");
         property.kind = PropertyKind::Workload;

@@ -18,6 +18,12 @@ pub struct Property {
     #[serde(default)]
     pub kind: PropertyKind,
     pub name: String,
+    /// The kind of the workload whose history it is about.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub workload: Option<String>,
+    /// The consistency level that was checked, if its model has levels.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub level: Option<String>,
     /// `valid`, `invalid` or `unknown`.
     #[schemars(with = "String")]
     pub verdict: Verdict,
@@ -105,6 +111,8 @@ impl Property {
         Property {
             kind: PropertyKind::of(name, &report),
             name: name.into(),
+            workload: None,
+            level: None,
             is_due_to_load: false,
             is_waived: false,
             evidence: Vec::new(),

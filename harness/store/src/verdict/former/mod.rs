@@ -131,10 +131,17 @@ pub(super) fn complete_goal(goal: &mut Coverage) {
 }
 
 pub(super) fn complete_property(property: &mut Property) {
-    if property.kind != PropertyKind::Workload {
+    if property.kind != PropertyKind::Workload || property.workload.is_some() {
         return;
     }
     property.kind = PropertyKind::of(&property.name, &property.report);
+    if property.kind == PropertyKind::Workload {
+        let name = property.name.trim_start_matches("workload ");
+        let model = &property.report.model;
+        let (workload, check) = name.split_once(": ").unwrap_or((name, model));
+        property.workload = Some(workload.to_owned());
+        property.level = (check != model).then(|| check.to_owned());
+    }
     let mut notes = property.report.notes.iter();
     property.is_waived = notes.any(|it| it.starts_with("waived by the playbook"));
     property.evidence = match property.kind {
