@@ -203,17 +203,13 @@ fn run(seconds: u64) -> Value {
 /// A fault every four seconds, for three seconds each.
 fn faults(seconds: u64) -> Vec<Value> {
     let kinds: [(&str, &[&str], &str); 5] = [
-        (
-            "kill",
-            &["n2"],
-            "kill -9 of ordeal-node, then started again",
-        ),
+        ("kill", &["n2"], "n2 killed"),
         (
             "partition",
             &["n1", "n4"],
             "minority {n1, n4} cut off from {n2, n3, n5}",
         ),
-        ("pause", &["n4"], "SIGSTOP, then SIGCONT"),
+        ("pause", &["n4"], "n4 paused"),
         ("partition", &NODES, "leader n5 cut off from n1, n2, n3, n4"),
         ("packet-delay", &NODES, "50 ms ± 20 ms on every link"),
     ];

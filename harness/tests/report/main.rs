@@ -36,7 +36,10 @@ fn every_format_names_the_node_and_the_fault() {
 fn a_loss_names_the_first_fault_after_the_write() {
     let text = report(&Plan::broken("loss", Broken::LostItem).write(), "text");
     assert_contains(&text, &["acknowledged the enqueue at 5 s."]);
-    assert_contains(&text, &["Fault 1 (kill on n2) began 1 s after the write."]);
+    assert_contains(
+        &text,
+        &["Fault 1 (kill: n2 killed) began 1 s after the write."],
+    );
 }
 
 #[test]
@@ -108,7 +111,7 @@ fn a_fault_that_was_not_installed_is_not_counted() {
         text.contains(&format!("during {installed} faults")),
         "{text}"
     );
-    assert_contains(&text, &[", 1 uncertain (kill"]);
+    assert_contains(&text, &[", 1 uncertain (n2 killed"]);
     let page = report(&folder, "html");
     assert!(page.contains("id=\"fault-1\""), "it is in the table");
 }

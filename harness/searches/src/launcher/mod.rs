@@ -321,9 +321,11 @@ impl Launcher {
         if plan.purpose.is_none() {
             folder.make_latest()?;
         }
-        // A purpose of one word only repeats the command.
-        let purpose = plan.purpose.as_ref().filter(|it| it.contains(' '));
-        let purpose = purpose.map(|it| format!(" ({it})")).unwrap_or_default();
+        let purpose = plan
+            .purpose
+            .as_ref()
+            .map(|it| format!(" ({it})"))
+            .unwrap_or_default();
         let (name, seed) = (folder.name(), plan.seed);
         self.progress
             .log(&format!("run {name} with seed {seed}{purpose}"));

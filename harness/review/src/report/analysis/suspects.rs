@@ -2,8 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ordeal_control::names::mentions;
-
 use super::faults::FaultView;
 use crate::report::text::{duration_ns, many};
 
@@ -128,7 +126,7 @@ fn name(fault: &FaultView) -> String {
     let description = &fault.description;
     if !fault.installed {
         format!("Fault {number} ({kind}, unverified, but it may have had an effect)")
-    } else if targets.is_empty() || targets.iter().any(|node| mentions(description, node)) {
+    } else if targets.is_empty() || !description.is_empty() {
         format!("Fault {number} ({kind}: {description})")
     } else {
         format!("Fault {number} ({kind} on {})", targets.join(", "))

@@ -23,9 +23,18 @@ struct Suite {
 }
 
 impl Suite {
-    /// Adds a test case. A problem is [`FAILURE`] or [`ERROR`], with a text. Its first paragraph is the
-    /// message.
+    /// Adds a test case. A problem is [`FAILURE`] or [`ERROR`], with a message.
     fn add(&mut self, class: &str, name: &str, problem: Option<(&str, String)>) {
+        self.add_with_details(class, name, problem, "");
+    }
+
+    fn add_with_details(
+        &mut self,
+        class: &str,
+        name: &str,
+        problem: Option<(&str, String)>,
+        details: &str,
+    ) {
         let name = escape(name);
         let start = format!("<testcase classname=\"ordeal.{class}\" name=\"{name}\"");
         self.cases.push(match problem {
@@ -33,8 +42,8 @@ impl Suite {
             Some((tag, why)) => {
                 self.failures += usize::from(tag == FAILURE);
                 self.errors += usize::from(tag == ERROR);
-                let message = escape(why.split("\n\n").next().unwrap_or_default());
-                let why = escape(&why);
+                let message = escape(&why);
+                let why = escape(&(why + details));
                 format!("{start}><{tag} message=\"{message}\">{why}</{tag}></testcase>\n")
             }
         });
@@ -59,13 +68,14 @@ impl Report {
             format!("<property name=\"{name}\" value=\"{}\"/>\n", escape(value))
         });
         for property in &results.properties {
-            let text = || format!("{}\n\n{tested}", self.failure_text(property));
+            let text = || self.failure_message(property);
             let problem = match property.verdict {
                 Verdict::Valid => None,
                 Verdict::Invalid => Some((FAILURE, text())),
                 Verdict::Unknown => Some((ERROR, text())),
             };
-            suite.add("properties", &property.name, problem);
+            let details = format!("\n{}\n\n{tested}", proofs(property));
+            suite.add_with_details("properties", &property.name, problem, &details);
         }
         for record in &results.assertions {
             // The others are notes: they have neither passed nor failed.
@@ -105,18 +115,23 @@ impl Report {
         )
     }
 
-    fn failure_text(&self, property: &Property) -> String {
+    fn failure_message(&self, property: &Property) -> String {
         let names = property.violation_names().join(", ");
         let mut lines = vec![names, property.reason.clone()];
         lines.retain(|line| !line.is_empty());
         lines.extend(Circumstances::of(property, self).map(|it| it.text()));
-        for paragraph in paragraphs(property, Room::FILE, Room::FILE) {
-            lines.push(format!("\n{}", paragraph.heading));
-            let body = paragraph.operations.iter().chain(&paragraph.steps);
-            lines.extend(body.map(|line| format!("  {line}")));
-        }
         lines.join("\n")
     }
+}
+
+fn proofs(property: &Property) -> String {
+    let mut lines = Vec::new();
+    for paragraph in paragraphs(property, Room::FILE, Room::FILE) {
+        lines.push(format!("\n{}", paragraph.heading));
+        let body = paragraph.operations.iter().chain(&paragraph.steps);
+        lines.extend(body.map(|line| format!("  {line}")));
+    }
+    lines.join("\n")
 }
 
 /// Escapes text for an attribute or an element. Replaces characters that XML 1.0 does not allow.
