@@ -6,6 +6,7 @@
 
 mod member;
 mod pace;
+mod roster;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -22,6 +23,7 @@ use super::tally::{Access, Unserved};
 use super::{Deployed, RunContext};
 use crate::monitors::own_waits::{OwnWaits, THREADS};
 use member::{Duty, Member, State};
+pub(super) use roster::members;
 
 /// Clients get at least this long to be served again, since they need time to reconnect.
 const SERVICE_TIME_MIN: Duration = Duration::from_secs(10);
@@ -52,6 +54,8 @@ pub(super) struct Recovery<'a> {
     /// True once the system has said who the members are.
     has_answered: bool,
     healed: Instant,
+    /// What the wait follows, for messages.
+    occasion: &'static str,
     /// The time that the system file states.
     stated: Duration,
     /// The last thing that did not work after the stated time.
@@ -60,24 +64,6 @@ pub(super) struct Recovery<'a> {
     lag: Duration,
     /// As they were when the first operation had timed out.
     own_waits: Option<OwnWaits>,
-}
-
-/// The nodes that are members. Without a configuration, those that began as members or were added.
-pub(super) fn members<'a>(
-    nodes: &'a [Node],
-    configuration: Option<&Configuration>,
-    faults: &[FaultRecord],
-) -> Vec<&'a Node> {
-    let is_member = |node: &&Node| match configuration {
-        Some(configuration) => configuration.contains(&node.name),
-        None => {
-            !node.joins
-                || faults
-                    .iter()
-                    .any(|it| excuses::added_by(it) == Some(&node.name))
-        }
-    };
-    nodes.iter().filter(is_member).collect()
 }
 
 impl<'a> Recovery<'a> {
@@ -119,6 +105,11 @@ impl<'a> Recovery<'a> {
             changing,
             has_answered: configuration.is_some(),
             healed: Instant::now(),
+            occasion: if faults.iter().any(FaultRecord::has_struck) {
+                "the faults"
+            } else {
+                "the planned end of the run"
+            },
             stated: times.max().unwrap_or_default(),
             late: None,
             lag: Duration::ZERO,
@@ -189,8 +180,9 @@ impl<'a> Recovery<'a> {
         }
         Err(Problem {
             description: format!(
-                "the system's list of voters lacked {} after the faults",
-                spared.join(", ")
+                "the system's list of voters lacked {} after {}",
+                spared.join(", "),
+                self.occasion
             ),
             doubt: Some("that list may be stale, and `members.view` no longer answers".into()),
             time_ns: self.recorder.now_ns(),
@@ -485,7 +477,7 @@ impl<'a> Recovery<'a> {
             .tally
             .read(|counts| counts.service.awaits_writes(true, self.window()))
         {
-            notes.push("no write was tried after the faults".into());
+            notes.push(format!("no write was tried after {}", self.occasion));
         }
         Observed {
             members: self.members.iter().map(|it| it.node.name.clone()).collect(),
@@ -502,10 +494,11 @@ impl<'a> Recovery<'a> {
 
     fn problem_of(&self, member: &Member<'_>, unserved: &[Unserved]) -> Option<Problem> {
         let (name, seconds) = (&member.node.name, self.healed.elapsed().as_secs_f64());
+        let occasion = self.occasion;
         let description = match &member.state {
             _ if member.keeps_exiting() => {
                 format!(
-                    "{name} keeps exiting: it was started {} times after the faults",
+                    "{name} keeps exiting: it was started {} times after {occasion}",
                     member.restarts
                 )
             }
@@ -516,11 +509,11 @@ impl<'a> Recovery<'a> {
                 );
             }
             None | Some(State::Exited) => {
-                format!("{name} has exited, and is not running after the faults")
+                format!("{name} has exited, and is not running after {occasion}")
             }
             Some(State::Unready(why) | State::Unreachable(why)) => {
                 format!(
-                    "{name} was not ready {seconds:.0} s after the faults, and {}: {why}",
+                    "{name} was not ready {seconds:.0} s after {occasion}, and {}: {why}",
                     self.limit()
                 )
             }
@@ -562,8 +555,9 @@ impl<'a> Recovery<'a> {
         Problem {
             node,
             description: format!(
-                "{subject} {access} {seconds:.0} s after the faults: all {failures} of the workload \
-                 {workload} failed, the last with {error:?}"
+                "{subject} {access} {seconds:.0} s after {}: all {failures} of the workload \
+                 {workload} failed, the last with {error:?}",
+                self.occasion
             ),
             ailment: Ailment::Unserved,
             doubt: self.doubt_about(unserved),
