@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use ordeal_playbook::{Cue, FaultEntry, Playbook};
+use ordeal_playbook::{Cast, Cue, FaultEntry, Playbook};
 use ordeal_review::report::many;
 use ordeal_runner::Plan;
 use ordeal_store::RunFolder;
@@ -103,7 +103,8 @@ impl Failing {
         }
     }
 
-    /// Only the faults that struck the nodes that have failed, before they did.
+    /// Only the faults that struck the nodes that have failed, before they did. They name their nodes, because
+    /// without the other faults, another node would be the leader.
     pub(super) fn on_failed_nodes(&self) -> Option<Candidate> {
         let (nodes, mut turns) = (
             self.failure.nodes(&self.results),
@@ -113,8 +114,23 @@ impl Failing {
         let symptom = self.failure.proven_after(&self.results);
         let struck = struck_until(&turns, symptom.unwrap_or(Duration::MAX));
         let what = format!("with only the faults on {}", nodes.join(", "));
-        let candidate = self.candidate(what, |it| it.faults.keep(|at| struck.contains(&at)));
-        candidate.filter(|_| !struck.is_empty())
+        let candidate = self.candidate(what, |playbook| {
+            for (at, entry) in playbook.faults.iter_mut().enumerate() {
+                let turn = turns.iter().find(|turn| turn.entry == Some(at));
+                if let Some(settled) = turn.and_then(|turn| turn.settled.as_ref()) {
+                    let named = FaultEntry {
+                        fault: settled.fault.clone(),
+                        ..entry.clone()
+                    };
+                    // Its trigger must stay on the same node as the fault.
+                    if !entry.fault.targets_there() && !Cast::is_needed_by(&named) {
+                        *entry = named;
+                    }
+                }
+            }
+            playbook.faults.keep(|at| struck.contains(&at));
+        });
+        candidate.filter(|_| (1..self.plan.loaded.playbook.faults.len()).contains(&struck.len()))
     }
 
     /// Faults that strike at once, not at an event. None if one of them needs the event to find its target.
@@ -319,6 +335,90 @@ fn last_acts(cues: &[Cue], last: usize, acts: usize) -> Option<Range<usize>> {
 mod tests {
     use super::Cue::{Previous, Recovery, Start};
     use super::*;
+    use ordeal_store::verdict::{INVARIANTS, Property, Settled, TurnOutcome, Violation};
+    use serde_json::{Value, json};
+
+    /// A run in which n3 fails after 4.5 s. Each entry has one turn, a second after the one before, on the given node.
+    fn failing(entries: &[(&str, &str)]) -> Failing {
+        let faults: Vec<String> = entries
+            .iter()
+            .map(|it| format!("{{{}, from: recovery}}", it.0))
+            .collect();
+        let store = tempfile::tempdir().unwrap();
+        let file = store.path().join("test.yaml");
+        let head = "name: a\nsystem: raft-node\nnodes: 3\nworkloads: [{kind: register}]";
+        std::fs::write(&file, format!("{head}\nfaults: [{}]", faults.join(", "))).unwrap();
+        let plan = Plan::read(&file, &[].into(), Some(1)).unwrap();
+        let violation = Violation {
+            name: "vote-lost",
+            nodes: vec!["n3".into()],
+            time_ns: 4_500_000_000,
+            ..Violation::default()
+        };
+        let mut results = Results::unfinished(false)
+            .with_properties(vec![Property::observed(INVARIANTS, &[violation])]);
+        for (at, (_, node)) in entries.iter().enumerate() {
+            let fault = format!("{}: {node}", plan.loaded.playbook.faults[at].fault.kind());
+            let mut turn = FaultRecord::example(
+                &fault,
+                &[node],
+                at as u64..at as u64 + 1,
+                TurnOutcome::Effective,
+            );
+            turn.entry = Some(at);
+            turn.settled = turn.planned.clone().map(|fault| Settled {
+                fault,
+                at_ns: 0,
+                lasts_ns: 0,
+                due_ns: None,
+                watched: None,
+            });
+            results.faults.push(turn);
+        }
+        Failing {
+            folder: RunFolder::create(store.path(), "a").unwrap(),
+            failure: Failure::of(&results).unwrap(),
+            plan,
+            results,
+        }
+    }
+
+    fn faults(candidate: Option<Candidate>) -> Value {
+        json!(candidate.map(|it| it.plan.loaded.playbook.faults))
+    }
+
+    #[test]
+    fn the_faults_on_the_failed_node_are_tried_alone_and_on_that_node() {
+        let entries = [
+            ("kill: the-leader", "n1"),
+            ("kill: the-follower", "n3"),
+            ("stop: the-leader", "n2"),
+            ("stop: the-follower", "n1"),
+            ("stop: the-leader", "n3"),
+            ("pause: n3", "n3"),
+        ];
+        assert_eq!(
+            faults(failing(&entries).on_failed_nodes()),
+            json!([{"kill": ["n3"], "from": "recovery"}, {"stop": ["n3"], "from": "recovery"}])
+        );
+        for none_or_all in [&entries[..1], &entries[1..2]] {
+            assert!(failing(none_or_all).on_failed_nodes().is_none());
+        }
+    }
+
+    #[test]
+    fn a_fault_is_tried_without_its_trigger_unless_that_chooses_its_node() {
+        let untriggered = |entry| faults(failing(&[(entry, "n3")]).without_triggers());
+        assert_eq!(
+            untriggered("kill: n3, after: {log: elected}, within: 3s"),
+            json!([{"kill": ["n3"], "from": "recovery"}])
+        );
+        assert_eq!(
+            untriggered("kill: there, after: {log: elected}"),
+            Value::Null
+        );
+        assert_eq!(untriggered("kill: n3"), Value::Null);
+    }
 
     #[test]
     fn the_last_acts_begin_at_a_fault_that_follows_no_other() {
