@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use ordeal_checker::Verdict;
 use ordeal_review::findings::known::Known;
 use ordeal_review::findings::{self, Finding, Occurrence, State};
@@ -11,6 +11,7 @@ use ordeal_store::RunFolder;
 use ordeal_store::exit::UsageError;
 use ordeal_store::verdict::Results;
 use ordeal_store::verdict::failure::Failure;
+use ordeal_system::Services;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -38,6 +39,9 @@ pub struct Retest {
     pub confidence: f64,
     /// The repetitions on the build with the bug.
     pub before: FailureRate,
+    /// Why that build could not be run, if that was necessary.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub not_measured: Option<String>,
 }
 
 struct Retester<'a> {
@@ -63,30 +67,40 @@ pub fn retest(
         RunFolder::open(&place.store, &finding.example.run)?,
         &finding.example.failure,
     );
-    let (mut unchanged, original) = plan_to_repeat(&recorded)?;
-    unchanged.awaits = Some(failure.clone());
+    let (unchanged, original) = plan_to_repeat(&recorded)?;
     let mut loaded = unchanged.loaded.clone();
     let has_other_parameters = !with.is_empty();
     loaded.playbook.system.with.extend(with);
     let planned = loaded
         .written_again()
         .and_then(|it| Plan::of(it, unchanged.seed));
-    let plan = Plan {
+    let trial = |plan| Plan {
         purpose: Some(format!("retest {}", finding.id)),
         origin: Some(recorded.name()),
         repeats: unchanged.repeats.clone(),
-        awaits: unchanged.awaits.clone(),
-        ..planned.map_err(UsageError::wrap)?
+        awaits: Some(failure.clone()),
+        ..plan
     };
+    let plan = trial(planned.map_err(UsageError::wrap)?);
     place.check(&plan)?;
     let mut retest = Retest {
         before: rate(&recorded, failure),
         ..Retest::default()
     };
-    let is_same = |build: Build| build.change_since(recorded.path()).is_none();
-    let measures = retest.before.failed == 0
-        && has_other_parameters
-        && Build::of(&unchanged, place, &mut BTreeMap::new()).is_ok_and(is_same);
+    let mut old = None;
+    if retest.before.failed == 0 {
+        match old_build(place, &recorded, &unchanged, has_other_parameters) {
+            Ok(plan) => old = Some(trial(plan)),
+            Err(why) => {
+                progress.log(&format!(
+                    "warning: cannot measure how often build {} fails: {why:#}; this retest can show that the bug is \
+                     still there, but not that it is fixed",
+                    finding.example.build
+                ));
+                retest.not_measured = Some(format!("{why:#}"));
+            }
+        }
+    }
     let work = |pool: &Pool| {
         let retester = Retester {
             pool,
@@ -98,15 +112,27 @@ pub fn retest(
         };
         // One failure is an answer, whatever the rate.
         if retest.before.failed == 0 {
-            retester.pass(FIRST_RUNS, &mut retest)?;
+            retester.pass(FIRST_RUNS.min(runs_max), &mut retest)?;
         }
-        if measures && retest.failed_in.is_none() {
+        if let Some(old) = old.as_ref().filter(|_| retest.failed_in.is_none()) {
             pool.progress.log(&format!(
                 "repeating it on build {}, to learn how often it fails",
                 finding.example.build
             ));
-            pool.repeat(&unchanged, FIRST_RUNS)?;
-            retest.before = rate(&recorded, failure);
+            for _ in 0..runs_max.div_ceil(FIRST_RUNS) {
+                for ran in pool.repeat(old, FIRST_RUNS)? {
+                    let harness = &ran.report.results().harness;
+                    ensure!(
+                        harness.ok,
+                        "cannot test the old build: {}",
+                        harness.errors.join("; ")
+                    );
+                }
+                retest.before = rate(&recorded, failure);
+                if retest.before.failed > 0 || pool.is_closed() {
+                    break;
+                }
+            }
         }
         let before @ FailureRate { failed: 1.., .. } = retest.before else {
             return Ok(retest);
@@ -126,8 +152,37 @@ pub fn retest(
         }
         Ok(retest)
     };
-    let plans = [&plan].into_iter().chain(measures.then_some(&unchanged));
+    let plans = [&plan].into_iter().chain(&old);
     Pool::scope(place, plans, labs, progress, work)?.cleanly()
+}
+
+/// A plan for the build of a recorded run: on the files that it has kept, or else on the current ones if the fix is in
+/// the parameters.
+fn old_build(
+    place: &Place,
+    recorded: &RunFolder,
+    current: &Plan,
+    has_other_parameters: bool,
+) -> Result<Plan> {
+    let verified = |plan: Plan| {
+        plan.systems()
+            .try_for_each(|it| it.check_files(place.kind()))?;
+        match Build::of(&plan, place, &mut BTreeMap::new())?.change_since(recorded.path()) {
+            Some(change) => bail!("{change} has changed, and the run has kept no copy"),
+            None => Ok(plan),
+        }
+    };
+    let kept = || {
+        ensure!(
+            current.system.services == Services::None,
+            "a run keeps no images of containers"
+        );
+        verified(current.on_kept_files(recorded)?)
+    };
+    match kept() {
+        Err(_) if has_other_parameters => verified(current.clone()),
+        kept => kept,
+    }
 }
 
 impl Retester<'_> {

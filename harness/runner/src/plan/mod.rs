@@ -80,6 +80,8 @@ pub struct Plan {
     pub is_frugal: bool,
     /// The folder of the run that this plan repeats.
     pub repeats: Option<PathBuf>,
+    /// The user's system file, if the plan has a run's copy of it. A replay tests that file again.
+    pub system_origin: Option<PathBuf>,
     /// The Compose files whose services are the nodes, once these are up.
     pub recipe: Option<Recipe>,
     /// The failure that a repetition is about. The run ends as soon as that shows.
@@ -158,6 +160,7 @@ impl Plan {
             cut_off: None,
             is_frugal: false,
             repeats: None,
+            system_origin: None,
             recipe: None,
             awaits: None,
             selected: None,
@@ -428,6 +431,10 @@ impl Plan {
             .collect();
         let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
         let workloads = playbook.workloads.iter();
+        let system_file = self
+            .system_origin
+            .as_ref()
+            .unwrap_or(&self.system.source.file);
         RunRecord {
             format: ordeal_store::version::FORMAT,
             name: playbook.name.clone(),
@@ -439,7 +446,7 @@ impl Plan {
             planned_seconds: playbook.time.total().0.as_secs_f64(),
             system: json!({
                 "name": self.system.definition.name,
-                "file": std::path::absolute(&self.system.source.file).ok(),
+                "file": std::path::absolute(system_file).ok(),
                 "parameters": self.system.parameters,
             }),
             workload: workloads.map(|load| load.kind.name().into()).collect(),

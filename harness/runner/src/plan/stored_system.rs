@@ -2,8 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use anyhow::Context as _;
 use ordeal_playbook::Loaded;
-use ordeal_store::record::RunRecord;
+use ordeal_store::record::{RunRecord, Setup};
 use ordeal_store::{MASK, RunFolder};
 use ordeal_system::{find, former, is_complete, shipped};
 
@@ -33,6 +34,24 @@ pub(super) fn current_system(record: &RunRecord, loaded: &Loaded) -> Option<Path
 }
 
 impl Plan {
+    /// The same repetition of a run, on the system file and the programs that its folder has kept.
+    pub fn on_kept_files(&self, run: &RunFolder) -> anyhow::Result<Plan> {
+        let kept = Setup::read(run.path()).and_then(|it| it.system);
+        let kept = kept.context("the run has kept no system file")?;
+        let file = std::path::absolute(run.path().join(kept.file))?;
+        anyhow::ensure!(
+            !ordeal_store::is_masked(&file),
+            "the run's copy of the system file lacks the secrets"
+        );
+        let mut loaded = self.loaded.clone();
+        loaded.playbook.system.name = file.display().to_string();
+        Ok(Plan {
+            system_origin: Some(self.system.source.file.clone()),
+            repeats: self.repeats.clone(),
+            ..Plan::of(loaded.written_again()?, self.seed)?
+        })
+    }
+
     /// Marks the plan as the repetition of a run.
     pub(super) fn repeating(mut self, run: &RunFolder) -> anyhow::Result<Plan> {
         let source = &self.system.source;

@@ -229,14 +229,22 @@ fn conclusion(context: &Context, finding: &Finding, result: &Retest) -> (Exit, S
                 None => format!("{id} is not fixed in build {build}: it occurred in {run}"),
             },
         ),
-        None if before.failed == 0 => (
-            Exit::Unknown,
-            format!(
-                "cannot tell if {id} is fixed in build {build}: no repetition has shown it on build {} either; run `{}` on that build, for a recipe that does",
-                finding.example.build,
-                context.place().command_to_repeat("shrink", id)
-            ),
-        ),
+        None if before.failed == 0 => {
+            let old = &finding.example.build;
+            let why = match &result.not_measured {
+                Some(why) => format!("build {old} cannot be measured: {why}"),
+                None => format!(
+                    "build {old} has passed {} too",
+                    many(before.runs as usize, "repetition")
+                ),
+            };
+            let shrink = context.place().command_to_repeat("shrink", id);
+            let advice = format!("run `{shrink}` on that build, for a recipe that fails often");
+            (
+                Exit::Unknown,
+                format!("cannot tell if {id} is fixed in build {build}: {why}; {advice}"),
+            )
+        }
         None if result.is_fixed => (
             Exit::Valid,
             format!("{id} is fixed in build {build}: {evidence}"),

@@ -63,6 +63,37 @@ fn two_panics_are_two_findings_that_become_known_fixed_and_back() {
 }
 
 #[test]
+fn a_retest_measures_the_old_build_from_the_program_that_the_run_has_kept() {
+    let Some(site) = Site::lab() else { return };
+    site.folder()
+        .write("test.yaml", PLAYBOOK.replace("nodes: 2", "nodes: 1"));
+    site.ordeal("run test.yaml").exits(1);
+    let all = site.ordeal("findings --json").exits(0).json();
+    let id = all[0]["id"].as_str().unwrap();
+    let retest = |more: &str| site.ordeal(&format!("findings retest {id} --labs 1 {more}"));
+    let fix =
+        "sed -i s/two-panics/fixed/ server.go && CGO_ENABLED=0 go build -o image/server server.go";
+    site.shell(fix).exits(0);
+
+    let kept = site.folder().join("store/latest/systems/image/server");
+    std::fs::rename(&kept, site.folder().join("aside")).unwrap();
+    let log = retest("--runs 1").exits(2).stderr;
+    let (before_any_run, _) = log.split_once("with seed").unwrap();
+    assert_contains(before_any_run, &["cannot measure how often"]);
+    assert_contains(&log, &["1 of 1 runs have passed"]);
+
+    std::fs::rename(site.folder().join("aside"), &kept).unwrap();
+    assert_contains(
+        &retest("").exits(0).stdout,
+        &["is fixed", "3 of 3 repetitions"],
+    );
+    // A replay of a run on the kept program tests the user's files again.
+    let all = site.ordeal("findings --check --json").exits(0).json();
+    let last = all[0]["last"]["run"].as_str().unwrap();
+    site.ordeal(&format!("replay {last}")).exits(0);
+}
+
+#[test]
 fn a_panic_in_a_container_is_a_finding_with_its_title() {
     let Some(site) = Site::compose() else { return };
     site.shell("sed -i s/no-sync/two-panics/ compose.yaml")
