@@ -14,7 +14,7 @@ use fixture::{Broken, Plan};
 use support::{Run, assert_contains, ordeal, read, read_json};
 
 fn report(folder: &Path, format: &str) -> String {
-    let line = format!("report --format {format} --output - --no-color");
+    let line = format!("report --format {format} --full --output - --no-color");
     ordeal(&line).arg(folder).exits(0).stdout
 }
 
@@ -29,6 +29,63 @@ fn every_format_names_the_node_and_the_fault() {
         ] {
             assert!(text.contains(words), "missing in {format}: {words}");
         }
+    }
+}
+
+#[test]
+fn an_invalid_run_fits_one_screen_and_tells_its_violation_once() {
+    for (broken, once) in [
+        (
+            Broken::StaleRead,
+            [
+                "returned 17",
+                "leader n5 cut off",
+                "process 9 on n5: read → 17",
+            ],
+        ),
+        (
+            Broken::LostItem,
+            [
+                "acknowledged enqueue 7",
+                " 5.0 s  Ordeal killed n2",
+                "process 2: drain",
+            ],
+        ),
+        (
+            Broken::LostOrder,
+            [
+                "The clients saw",
+                "Proof (serializable appends)",
+                "This is a cycle",
+            ],
+        ),
+    ] {
+        let folder = Plan {
+            harness_ok: false,
+            ..Plan::broken("screen", broken)
+        }
+        .write();
+        let text = ordeal("report").arg(&folder).exits(0).stdout;
+        let rows = text
+            .lines()
+            .map(|it| it.chars().count().div_ceil(100).max(1));
+        assert!(
+            rows.sum::<usize>() <= 40 && !text.contains("Throughput"),
+            "{text}"
+        );
+        for words in once {
+            let lines = text.lines().filter(|it| it.contains(words));
+            assert_eq!(lines.count(), 1, "{words}: {text}");
+        }
+        assert_contains(
+            &text,
+            &[
+                "ordeal shrink ",
+                " --full",
+                "harness error: n3",
+                "An earlier release",
+            ],
+        );
     }
 }
 
@@ -165,6 +222,13 @@ fn text_from_the_history_is_escaped() {
     for format in ["text", "svg", "junit", "markdown", "json"] {
         assert!(!report(&folder, format).contains('\x1b'), "{format}");
     }
+    assert!(
+        !ordeal("report")
+            .arg(&folder)
+            .exits(0)
+            .stdout
+            .contains('\x1b')
+    );
     let Some(mut browser) = browser::Browser::start() else {
         return;
     };

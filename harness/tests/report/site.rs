@@ -107,6 +107,56 @@ fn runs_are_compared_scored_and_exported() {
 }
 
 #[test]
+fn a_hunt_folds_its_runs_and_the_page_of_its_finding_draws_the_proof() {
+    let Some(mut browser) = Browser::start() else {
+        return;
+    };
+    let server = Server::start();
+    server.add(&Plan::new("by-a-user"));
+    for plan in [
+        Plan::broken("hunted", Broken::StaleRead),
+        Plan::new("shrunk"),
+    ] {
+        let file = server.add(&plan).join("run.json");
+        let mut run = read_json(&file);
+        run["purpose"] = plan.name.into();
+        run["origin"] = json!((plan.name == "shrunk").then_some("hunted"));
+        fs::write(file, run.to_string()).expect("the folder is ours");
+    }
+    let values = json!({
+        "system": "raft-node", "runs": ["hunted"], "progress": "20 minutes left", "strikes": ["kill"],
+        "grid": [{"scene": "election", "cells": [[1, 4]]}, {"scene": "snapshot", "cells": null}],
+        "hunt": {"pass": {"name": "first", "percent": 7}, "store": {"unknown": {}}, "situations": {},
+                 "faults": {"kill": 1, "pause": 0, "disk": 0}},
+    });
+    for name in ["hunt-1.json", "hunt-1.html"] {
+        fs::write(server.store.path().join(name), values.to_string()).expect("the folder is ours");
+    }
+    browser.open(&server.url(""));
+    browser.expect_text(
+        "#searches",
+        "Hunt on raft-node, 2026-11-21 21:58\t1 run\t1 invalid",
+    );
+    browser.expect_text("#searches", "Shrinking and retests on raft-node");
+    browser.expect("$$('[name=run]').length == 1 && $('[value=by-a-user]')");
+    browser.click("[href*='search=hunt']");
+    browser.expect("$$('[name=run]').length == 1 && $('[value=hunted]')");
+    browser.click("[href^=hunt]");
+    browser.expect_text("#untested", "1 of 2 scenes, 2 of 3 kinds of faults");
+    browser.expect("$$('.strikes tr').length == 2 && !/minutes/.test(document.body.innerText)");
+
+    browser.open(&server.url(""));
+    browser.click("[href^=finding]");
+    browser.expect_text(
+        "h1",
+        "raft-node: Stale read after a kill, a partition and a pause",
+    );
+    browser.expect_text(".impossible", "client 9 → n5 (cut off, still leading)");
+    browser.click("button.show");
+    browser.expect_text("#events", "At 18.421 s");
+}
+
+#[test]
 fn repeating_a_shard_does_not_improve_the_score() {
     let server = Server::start();
     server.add_to_campaign(&Plan::new("attempt-1"), "same");

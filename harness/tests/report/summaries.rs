@@ -117,6 +117,30 @@ fn every_violated_invariant_is_shown() {
 }
 
 #[test]
+fn a_story_begins_with_the_earliest_anomaly_and_tells_a_worse_one_second() {
+    let folder = Plan::broken("earliest", Broken::LostItem).write();
+    edit(&folder, "results.json", |results| {
+        let anomalies = results["properties"][1]["report"]["anomalies"]
+            .as_array_mut()
+            .expect("a list");
+        let mut earlier = anomalies[0].clone();
+        earlier["name"] = "unexpected".into();
+        for op in earlier["ops"].as_array_mut().expect("a list") {
+            op["time"] = SECOND.into();
+        }
+        anomalies.push(earlier);
+    });
+    let json: Value = serde_json::from_str(&report(&folder, "json")).expect("JSON");
+    let story = json["story"].as_array().expect("a list");
+    let anomalies: Vec<_> = story
+        .iter()
+        .filter_map(|it| it["anomaly"].as_str())
+        .collect();
+    assert_eq!(anomalies, ["unexpected", "lost"]);
+    assert_contains(&story[0].to_string(), &["No fault came before"]);
+}
+
+#[test]
 fn a_role_that_changed_around_the_answer_is_uncertain() {
     let folder = Plan::broken("paused", Broken::StaleRead).write();
     edit(&folder, "results.json", |it| it["faults"] = json!([]));

@@ -5,14 +5,17 @@
 //!
 //! The list is derived from the runs. Only the team's decisions are stored, in [a file of their own](known).
 
+mod headline;
 pub mod known;
 mod recurrence;
+mod related;
 #[cfg(test)]
 mod tests;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::sync::Arc;
 
 use anyhow::Result;
 use ordeal_checker::Verdict;
@@ -23,6 +26,8 @@ use ordeal_store::verdict::failure::Failure;
 use ordeal_store::{RunFolder, sweeps};
 use serde::Serialize;
 
+use headline::Naming;
+pub use headline::symptom;
 use known::Known;
 pub(crate) use recurrence::how_often;
 pub use recurrence::recurrence;
@@ -50,6 +55,8 @@ pub struct Occurrence {
     pub failure: Failure,
     #[serde(skip)]
     pub title: String,
+    #[serde(skip)]
+    naming: Arc<Naming>,
     #[serde(skip)]
     system: String,
     #[serde(skip)]
@@ -91,7 +98,13 @@ impl From<State> for &str {
 #[derive(Debug, Clone, Serialize)]
 pub struct Finding {
     pub id: String,
+    /// Its signature and its faults, without what differs between runs.
     pub title: String,
+    /// Its title for people: `Stale read after the leader is cut off`.
+    pub headline: String,
+    /// The workload that shows it even before any fault. That may be the client's mistake, and hides other failures.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fails_without_faults: Option<String>,
     pub system: String,
     pub state: State,
     /// Unknown if none of the runs that decide the state proves a bug. Otherwise invalid.
@@ -106,7 +119,7 @@ pub struct Finding {
     pub faults: Kinds,
     pub first: Occurrence,
     pub last: Occurrence,
-    /// The one with the latest recipe or else the fewest faults, among those that decide the state.
+    /// One without faults, or with the latest recipe, or else the fewest faults, among those that decide the state.
     pub example: Occurrence,
     pub runs: Vec<String>,
     /// The oldest first.
@@ -114,6 +127,9 @@ pub struct Finding {
     pub occurrences: Vec<Occurrence>,
     /// The findings that all its runs have too. It may be only a symptom of these.
     pub only_with: Vec<String>,
+    /// The finding below which it is listed, because at least half of its runs have that one too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub listed_with: Option<String>,
     /// The kinds of faults that are part of its ID.
     #[serde(skip)]
     needs: Kinds,
@@ -167,9 +183,11 @@ impl Occurrence {
             let mut faults = Vec::from_iter(&results.faults);
             faults.retain(|it| it.may_have_acted() && it.start_ns <= proof_ns);
             faults.sort_by_key(|it| it.start_ns);
-            let faults: Vec<String> = faults.iter().map(|it| it.kind.clone()).collect();
             let evidence = failure.evidence(results);
+            let naming = Arc::new(Naming::new(&failure, evidence.as_ref(), &faults));
+            let faults: Vec<String> = faults.iter().map(|it| it.kind.clone()).collect();
             Occurrence {
+                naming,
                 title: failure.title(evidence.as_ref()),
                 run: name.to_owned(),
                 started: record.started.clone(),
@@ -194,6 +212,14 @@ impl Occurrence {
             ..occurrence(failure)
         });
         occurrences.collect()
+    }
+
+    /// The workload whose history shows it, unless a fault came before it.
+    pub fn workload_without_faults(&self) -> Option<&String> {
+        self.naming
+            .workload
+            .as_ref()
+            .filter(|_| self.faults.is_empty())
     }
 
     /// Itself, and the later anomalies that no unlisted one stands for.
@@ -274,7 +300,8 @@ pub fn is_id(word: &str) -> bool {
     digits.len() == 8 && digits.chars().all(|it| it.is_ascii_hexdigit())
 }
 
-/// The findings of some violations: the most urgent first, and then the latest.
+/// The findings of some violations: the most urgent first, then those without faults, and then the latest. Each is
+/// followed by those that are [listed with](Finding::listed_with) it.
 pub fn group<'a>(all: impl IntoIterator<Item = &'a Occurrence>, known: &Known) -> Vec<Finding> {
     let mut alike: BTreeMap<(String, &str), BTreeMap<Kinds, Vec<&Occurrence>>> = BTreeMap::new();
     for it in all.into_iter().flat_map(|it| it.with_uncovered(known)) {
@@ -312,6 +339,7 @@ pub fn group<'a>(all: impl IntoIterator<Item = &'a Occurrence>, known: &Known) -
             (
                 it.state(entry),
                 it.failure.is_undecided(),
+                !it.faults.is_empty(),
                 Reverse(it.has_recipe.then_some(&it.started)),
                 it.faults.len(),
                 is_gravest(it),
@@ -319,8 +347,20 @@ pub fn group<'a>(all: impl IntoIterator<Item = &'a Occurrence>, known: &Known) -
             )
         })?;
         let is_common = |kind: &&String| own.iter().all(|it| it.faults.contains(kind));
+        let namesake = namesake(example, &own);
         Some(Finding {
-            title: title(namesake(example, &own), needs),
+            title: title(namesake, needs),
+            headline: headline::of(
+                if namesake.title == example.title {
+                    example
+                } else {
+                    namesake
+                },
+                needs,
+                &own,
+            ),
+            fails_without_faults: example.workload_without_faults().cloned(),
+            listed_with: None,
             system: example.system.clone(),
             state: example.state(entry),
             verdict: example.failure.verdict(),
@@ -344,10 +384,15 @@ pub fn group<'a>(all: impl IntoIterator<Item = &'a Occurrence>, known: &Known) -
         })
     });
     let mut findings: Vec<Finding> = findings.collect();
-    findings.sort_by(|one, other| {
-        (one.state, &other.last.started).cmp(&(other.state, &one.last.started))
+    findings.sort_by_cached_key(|it| {
+        (
+            it.state,
+            !it.example.faults.is_empty(),
+            Reverse(it.last.started.clone()),
+        )
     });
-    note_companions(&mut findings);
+    headline::tell_apart(&mut findings);
+    related::list_together(&mut findings);
     findings
 }
 
@@ -370,20 +415,6 @@ fn join_repetitions(groups: &mut BTreeMap<String, (&Kinds, Vec<&Occurrence>)>, k
             .entry(home.0.clone())
             .and_modify(|group| group.1.push(it));
         homes.insert(key(&it.folder, it), home);
-    }
-}
-
-fn note_companions(findings: &mut [Finding]) {
-    let mut of_run: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for Finding { id, runs, .. } in &*findings {
-        for run in runs {
-            of_run.entry(run.clone()).or_default().push(id.clone());
-        }
-    }
-    for it in findings {
-        let is_in_all = |id: &&String| it.runs.iter().all(|run| of_run[run].contains(id));
-        let others = of_run[&it.example.run].iter().filter(|id| **id != it.id);
-        it.only_with = others.filter(is_in_all).cloned().collect();
     }
 }
 
@@ -426,12 +457,19 @@ pub fn of_store(store: &Path, known: &Known) -> Result<(Vec<Finding>, Vec<anyhow
     Ok((group(&all, known), errors))
 }
 
+/// The warning about a finding that [needs no fault](Finding::fails_without_faults).
+pub fn warning_without_faults(workload: &str) -> String {
+    format!(
+        "It needs no fault, so check the client first. It can hide other failures of the workload {workload}."
+    )
+}
+
 impl Finding {
     /// Its entry in the list, which is added if there is none.
     pub fn note_in<'a>(&self, known: &'a mut Known) -> &'a mut known::Entry {
         let entry = known.entry_or_new(&self.id);
         if entry.title.is_empty() {
-            entry.title = format!("{}: {}", self.system, self.title);
+            entry.title = format!("{}: {}", self.system, self.headline);
         }
         entry.faults.clone_from(&self.needs);
         entry

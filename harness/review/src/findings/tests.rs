@@ -18,6 +18,7 @@ fn seen(day: u8, error: Option<&str>, faults: &[&str]) -> Occurrence {
     let failure: Failure = serde_json::from_value(failure).unwrap();
     Occurrence {
         title: failure.title(None),
+        naming: Arc::default(),
         run: format!("day-{day}"),
         started: time(day),
         build: format!("1.{day}"),
@@ -297,4 +298,61 @@ fn a_finding_is_named_after_most_of_its_runs_and_not_after_a_shrunk_one() {
     let finding = group(&all, &Known::default()).remove(0);
     assert_eq!(finding.title, "stale, without faults");
     assert_eq!(finding.example.run, "day-5");
+}
+
+/// A lost write of a workload. Only partitions are aimed at the leader.
+fn lost_in(workload: &str, day: u8, faults: &[&str]) -> Occurrence {
+    let failure = json!({"property": workload, "broken": [], "anomaly": "lost"});
+    let beside_leader = faults.iter().filter(|it| **it != "partition");
+    Occurrence {
+        build: "1".into(),
+        failure: serde_json::from_value(failure).unwrap(),
+        naming: Arc::new(Naming {
+            anomaly: Some("lost write".into()),
+            workload: Some(workload.into()),
+            beside_leader: beside_leader.map(ToString::to_string).collect(),
+            ..Naming::default()
+        }),
+        ..seen(day, None, faults)
+    }
+}
+
+#[test]
+fn a_failure_without_faults_is_listed_first_and_findings_of_the_same_runs_together() {
+    let mut crash = seen(5, Some("page N of PATH is torn"), &["kill"]);
+    crash.naming = Arc::new(Naming {
+        log: "panic: page 7 of /db/a is torn".into(),
+        ..Naming::default()
+    });
+    let mut all = vec![
+        crash,
+        lost_in("queue", 1, &[]),
+        lost_in("bank", 9, &["partition"]),
+    ];
+    all.extend([2, 3, 4, 6].map(|day| Occurrence {
+        has_recipe: true,
+        ..lost_in("queue", day, &["power-cut"])
+    }));
+    all.extend([2, 3, 7].map(|day| lost_in("set", day, &["power-cut"])));
+    all.extend([3, 4].map(|day| lost_in("log", day, &["power-cut"])));
+    let findings = group(&all, &Known::default());
+    let shown = findings
+        .iter()
+        .map(|it| (&*it.headline, it.listed_with.as_ref()));
+    assert_eq!(
+        shown.collect::<Vec<_>>(),
+        [
+            ("Lost write without faults", None),
+            ("Lost write after the leader is cut off", None),
+            ("Lost write after a power cut (set)", None),
+            ("Lost write after a power cut (log)", Some(&findings[2].id)),
+            ("Node crashes: page 7 of /db/a is torn", None),
+        ]
+    );
+    assert_eq!(findings[0].example.run, "day-1");
+    let workloads: Vec<_> = findings
+        .iter()
+        .flat_map(|it| &it.fails_without_faults)
+        .collect();
+    assert_eq!(workloads, ["queue"]);
 }

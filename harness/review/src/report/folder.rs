@@ -67,7 +67,7 @@ impl Folder {
     }
 
     /// ` --on CLUSTER`, or nothing.
-    pub(crate) fn cluster_option(&self) -> String {
+    pub fn cluster_option(&self) -> String {
         let option = self
             .selector()
             .map(|it| format!(" --on {}", shell_word(it)));

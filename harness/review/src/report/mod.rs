@@ -101,10 +101,6 @@ impl Report {
         &self.folder.results
     }
 
-    pub(crate) fn story(&self) -> Vec<analysis::story::Event> {
-        analysis::story::of(self)
-    }
-
     /// The number of operations in the history.
     pub fn operations(&self) -> u64 {
         self.timeline.total().total()
@@ -153,6 +149,9 @@ pub(crate) fn template_engine() -> minijinja::Environment<'static> {
     let mut engine = minijinja::Environment::new();
     engine.set_auto_escape_callback(|_| minijinja::AutoEscape::Html);
     engine.add_filter("thousands", text::count);
+    engine
+        .add_template("proof.html", include_str!("formats/templates/proof.html"))
+        .expect("a valid template");
     engine
 }
 

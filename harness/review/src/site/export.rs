@@ -48,12 +48,16 @@ pub fn export(store: &Path, folder: &Path) -> Result<usize> {
             Err(error) => note(format_args!("skipped {}: {error}", run.run)),
         }
     }
-    write("index.html", pages::index(&runs, &[], &Vec::new(), true)?)?;
+    write("index.html", pages::index(&runs, store, &Vec::new(), true)?)?;
     for (file, overview) in pages::overviews(&runs) {
         write(&file, overview.render(&runs)?)?;
     }
-    for it in summary::findings(&runs)? {
-        write(&finding::file_name(&it.id), finding::page(store, &it)?)?;
+    let findings = summary::findings(&runs)?;
+    for it in &findings {
+        write(
+            &finding::file_name(&it.id),
+            finding::page(store, it, &findings)?,
+        )?;
     }
     Ok(runs.len())
 }

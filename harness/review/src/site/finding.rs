@@ -1,17 +1,18 @@
 //! The page of one finding.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
 use minijinja::context;
 use minijinja::value::Serde;
 use ordeal_store::sweeps;
+use ordeal_store::verdict::RaftRule;
 
 use super::files;
 use super::render::render;
 use crate::findings::{Finding, RECIPE, how_often};
-use crate::report::{Report, clip, shell_word};
+use crate::report::{Report, clip, notable_logs, shell_word};
 
 const TEXT_BYTES_MAX: usize = 16 << 10;
 
@@ -24,10 +25,10 @@ pub(super) fn links(findings: &[Finding], run: &str) -> Vec<(String, String)> {
     let own = findings
         .iter()
         .filter(|it| it.runs.iter().any(|it| it == run));
-    own.map(|it| (it.id.clone(), it.title.clone())).collect()
+    own.map(|it| (it.id.clone(), it.headline.clone())).collect()
 }
 
-pub(super) fn page(store: &Path, finding: &Finding) -> Result<String> {
+pub(super) fn page(store: &Path, finding: &Finding, all: &[Finding]) -> Result<String> {
     let run = sweeps::find_run(store, &finding.example.run).context("its run is gone")?;
     let (report, failure) = (Report::read(run.path())?, &finding.example.failure);
     let mut errors = report
@@ -39,7 +40,14 @@ pub(super) fn page(store: &Path, finding: &Finding) -> Result<String> {
     let trace = errors.find(|it| Some(it.title.as_str()) == failure.error());
     let evidence = failure
         .evidence(report.results())
-        .map(|it| it.report.explanation.join("\n"));
+        .map(|it| it.report.explanation.join("\n"))
+        .filter(|it| *it != finding.example.reason);
+    let own = BTreeSet::from_iter(&finding.runs);
+    let related = all.iter().filter_map(|other| {
+        let shared = other.runs.iter().filter(|run| own.contains(run)).count();
+        (shared > 0 && other.id != finding.id)
+            .then(|| context! { id => &*other.id, headline => &*other.headline, shared })
+    });
     let mut builds: BTreeMap<&str, Vec<_>> = BTreeMap::new();
     for it in &finding.occurrences {
         builds.entry(&it.build).or_default().push(it);
@@ -47,7 +55,9 @@ pub(super) fn page(store: &Path, finding: &Finding) -> Result<String> {
     let path = report.folder.absolute();
     let values = context! {
         finding => Serde(finding),
-        story => Serde(report.story()),
+        related => related.collect::<Vec<_>>(),
+        rule => failure.anomaly().and_then(RaftRule::named).map(|it| it.demand),
+        warnings => Serde(notable_logs(&report.folder)),
         trace => trace.map(|it| clip(&it.excerpt, TEXT_BYTES_MAX)),
         evidence => evidence.map(|it| clip(&it, TEXT_BYTES_MAX)),
         recipe => files::read(&run.file(RECIPE)).map(|it| clip(&it, TEXT_BYTES_MAX)),
@@ -56,10 +66,11 @@ pub(super) fn page(store: &Path, finding: &Finding) -> Result<String> {
         builds => Serde(builds),
         store => format!("--store {}", shell_word(&std::path::absolute(store)?.to_string_lossy())),
         on => report.folder.cluster_option(),
+        ..report.one_failure(failure)
     };
     render(
         include_str!("templates/finding.html"),
-        &format!("{}: {}", finding.system, finding.title),
+        &format!("{}: {}", finding.system, finding.headline),
         values,
     )
 }

@@ -11,6 +11,7 @@ mod finding;
 mod hunt;
 mod pages;
 mod render;
+mod searches;
 mod server;
 mod summary;
 

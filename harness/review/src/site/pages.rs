@@ -1,6 +1,7 @@
 //! The pages about several runs.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use anyhow::Result;
 use minijinja::context;
@@ -10,7 +11,9 @@ use ordeal_store::RunFolder;
 use super::campaign::Campaign;
 use super::comparison::compare;
 use super::render::render;
+use super::searches;
 use super::summary::{RunSummary, findings};
+use crate::findings::State;
 use crate::report::{Linear, Report, short};
 
 const RUNS_PER_PAGE: usize = 200;
@@ -18,11 +21,11 @@ const RUNS_PER_PAGE: usize = 200;
 /// The values of a query, such as `verdict=invalid`.
 pub(super) type Query = Vec<(String, String)>;
 
-/// The findings and the runs. `query` can select a `finding`, a `playbook`, a `system` and a `verdict`. A static page has no
-/// forms.
+/// The findings, the searches and the other runs. `query` can select a `search`, a `finding`, a `playbook`, a `system` and a
+/// `verdict`, and then also shows the runs of searches. A static page has no forms.
 pub(super) fn index(
     all: &[RunSummary],
-    searches: &[String],
+    store: &Path,
     query: &Query,
     is_static: bool,
 ) -> Result<String> {
@@ -33,15 +36,6 @@ pub(super) fn index(
             Overview::Campaign(name) => ("Campaigns", campaign_title(name)),
         };
         links.entry(kind).or_default().insert(file, name);
-    }
-    for file in searches {
-        let name = file
-            .trim_end_matches("/report.html")
-            .trim_end_matches(".html");
-        links
-            .entry("Hunts and sweeps")
-            .or_default()
-            .insert(file.clone(), name);
     }
     let mut choices: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
     for run in all {
@@ -57,15 +51,31 @@ pub(super) fn index(
         let wanted = filter.get(name).copied().unwrap_or_default();
         wanted.is_empty() || value == wanted
     };
+    let mut searches = searches::of(store, all);
     let mut runs = Vec::from_iter(all);
+    if let Some(key) = filter.get("search") {
+        searches.retain(|it| it.key == *key);
+        runs = searches.iter().flat_map(|it| it.runs.clone()).collect();
+    }
     runs.retain(|run| properties(run).into_iter().all(fits));
     let mut findings = findings(all)?;
     if let Some(id) = filter.get("finding") {
         findings.retain(|it| it.id == *id);
         runs.retain(|run| findings.iter().any(|it| it.runs.contains(&run.run)));
     }
-    let shown: BTreeSet<&String> = runs.iter().map(|it| &it.run).collect();
-    findings.retain(|it| it.runs.iter().any(|run| shown.contains(run)));
+    if filter
+        .iter()
+        .any(|(name, value)| *name != "skip" && !value.is_empty())
+    {
+        let shown: BTreeSet<&String> = runs.iter().map(|it| &it.run).collect();
+        findings.retain(|it| it.runs.iter().any(|run| shown.contains(run)));
+    } else {
+        runs.retain(|run| !run.is_trial);
+    }
+    let searches = searches.iter().map(|search| {
+        let listed = if is_static { &search.runs[..] } else { &[] };
+        context! { count => search.runs.len(), runs => Serde(listed), ..Serde(search) }
+    });
     let (matching, skipped) = (
         runs.len(),
         filter
@@ -89,8 +99,17 @@ pub(super) fn index(
     } else {
         "Findings"
     };
+    let groups = findings.chunk_by(|one, next| {
+        next.listed_with.as_ref() == one.listed_with.as_ref().or(Some(&one.id))
+    });
+    let groups = groups.map(
+        |all| context! { all => Serde(all), has_error => all[0].example.failure.is_specific() },
+    );
     let values = context! {
-        findings => Serde(findings),
+        groups => groups.collect::<Vec<_>>(),
+        count => findings.len(),
+        urgent => findings.iter().filter(|it| it.state <= State::New).count(),
+        searches => searches.collect::<Vec<_>>(),
         overviews => Serde(links),
         runs => Serde(runs),
         total => all.len(),

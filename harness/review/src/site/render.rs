@@ -9,6 +9,7 @@ use crate::report::{STYLE, content_security_policy, template_engine};
 pub fn render(template: &str, title: &str, values: Value) -> Result<String> {
     let mut engine = template_engine();
     engine.add_template("layout.html", include_str!("templates/layout.html"))?;
+    engine.add_filter("without_faults", crate::findings::warning_without_faults);
     let (policy, version) = (content_security_policy(), env!("CARGO_PKG_VERSION"));
     let values = context! { title, policy, version, style => STYLE, ..values };
     let page = engine.render_str(template, values);

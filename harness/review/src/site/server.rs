@@ -187,7 +187,7 @@ fn content(store: &Path, path: &str, query: &Query) -> Result<Option<Content>> {
 /// Renders the page at a path. Returns `None` if there is none.
 fn page(store: &Path, parts: &[&str], query: &Query) -> Result<Option<String>> {
     let run = |name: &str| find_run(store, name);
-    let index = || pages::index(&runs(store)?, &files::searches(store), query, false).map(Some);
+    let index = || pages::index(&runs(store)?, store, query, false).map(Some);
     match parts[..] {
         [] | ["index.html"] => index(),
         ["compare.html"] => {
@@ -204,7 +204,7 @@ fn page(store: &Path, parts: &[&str], query: &Query) -> Result<Option<String>> {
             let is_meant = |id: &String| finding::file_name(id) == file;
             let renamed = || all.iter().find(|it| it.former_ids.iter().any(is_meant));
             let meant = all.iter().find(|it| is_meant(&it.id)).or_else(renamed);
-            meant.map(|it| finding::page(store, it)).transpose()
+            meant.map(|it| finding::page(store, it, &all)).transpose()
         }
         [file] => {
             let runs = runs(store)?;

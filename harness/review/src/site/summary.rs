@@ -44,6 +44,9 @@ pub(super) struct RunSummary {
     pub(super) purpose: Option<String>,
     /// True if another command made it, such as `ordeal explain`.
     pub(super) is_trial: bool,
+    /// True if it shrinks or retests another run.
+    #[serde(skip)]
+    pub(super) is_repetition: bool,
 }
 
 /// All runs of a store, the newest first. A finished run is only read again if its results or its folder have changed.
@@ -121,6 +124,7 @@ impl RunSummary {
             rate: headline.throughput,
             p99_ms: headline.p99_ms,
             outage_ms: headline.outage_ms,
+            is_repetition: record.origin.is_some(),
             is_trial: record.purpose.is_some(),
             purpose: record.purpose.or(record.mark.map(|mark| mark.campaign)),
         })

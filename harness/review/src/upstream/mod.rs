@@ -150,7 +150,11 @@ impl Issue<'_> {
         let version = reported.map(String::as_str).or(wanted);
         let server = format!("{} {}", definition.name, version.unwrap_or_default());
         let server = escape(server.trim_end());
-        let (finding, title) = (property.finding(), self.failure.to_string());
+        let finding = property.finding();
+        let title = self
+            .failure
+            .as_logged(&property.log().join("\n"))
+            .unwrap_or_default();
         let finding = match property.name.as_str() {
             REPLICAS => "replicas have different data",
             _ if self.failure.is_specific() => &title,

@@ -11,29 +11,19 @@ use crate::report::{clip, escape, many, seconds};
 
 const STEPS_MAX: usize = 40;
 
-/// A title names the faults only if they have at most this many kinds.
-const TITLE_KINDS_MAX: usize = 2;
-
-/// The kinds whose name does not say what they do, each with its words in a title and its meaning.
-const MEANINGS: [(&str, &str, &str); 8] = [
+/// The kinds whose name does not say what they do, each with its meaning.
+const MEANINGS: [(&str, &str); 8] = [
     (
         "kill",
-        "a kill",
         "A *kill* is `kill -9` of all processes of the server. Its files stay as they are, and it is started again.",
     ),
     (
         "stop",
-        "a restart",
         "A *stop* is SIGTERM. The server is then started again.",
     ),
-    (
-        "pause",
-        "a pause",
-        "A *pause* is SIGSTOP, and later SIGCONT.",
-    ),
+    ("pause", "A *pause* is SIGSTOP, and later SIGCONT."),
     (
         "power-cut",
-        "a power cut",
         "*Without power* means `kill -9`, after which the disk loses what no `fsync` had made durable, as ext4 does \
          when the power fails. That can include new files, renames and removals. The \
          server is then started again. On a virtual machine, `echo b > /proc/sysrq-trigger` has the same effect. Or \
@@ -42,27 +32,23 @@ const MEANINGS: [(&str, &str, &str); 8] = [
     ),
     (
         "reboot",
-        "a reboot",
         "*Reset* means that the machine restarts at once, as after `echo b > /proc/sysrq-trigger`. *Rebooted* means \
          SIGTERM for the server, and then `reboot`. The server is then started again.",
     ),
     (
         "partition",
-        "a partition",
         "A *partition* drops all packets between the named servers, as `iptables -A INPUT -s PEER -j DROP` does on each \
          of them. Clients still reach every server. For this, give each server a host or a network namespace of its \
          own, and use those addresses above: local connections all come from 127.0.0.1.",
     ),
     (
         "disk",
-        "a fault of the disk",
         "A *faulty disk* is a FUSE file system over the data folder that delays or fails the named calls. A call \
          that fails has no effect, and returns EIO unless the step names another error. A server that exits is \
          started again. By hand, `strace -f -P PATH -e inject=CALLS:error=EIO:when=N` makes the N-th such call fail.",
     ),
     (
         "clock",
-        "a change of the clock",
         "The *clock* is changed only for the server's processes.",
     ),
 ];
@@ -130,18 +116,16 @@ impl<'a> Issue<'a> {
 
     /// The end of the title, such as " after a pause and a kill".
     pub(super) fn cause(&self) -> String {
-        let mut words = Vec::new();
-        for fault in self.faults().iter().filter(|it| it.kind != "chore") {
-            match MEANINGS.iter().find(|it| it.0 == fault.kind) {
-                Some((_, word, _)) if !words.contains(word) => words.push(*word),
-                Some(_) => {}
-                None => return String::new(),
+        let mut kinds = Vec::new();
+        for fault in self.faults() {
+            if fault.kind != "chore" && !kinds.contains(&&*fault.kind) {
+                kinds.push(&*fault.kind);
             }
         }
-        match words.len() {
-            1..=TITLE_KINDS_MAX => format!(" after {}", words.join(" and ")),
-            _ => String::new(),
+        if kinds.is_empty() {
+            return String::new();
         }
+        format!(" {}", ordeal_store::verdict::occasion(&kinds, false))
     }
 
     pub(super) fn steps(&mut self) {
@@ -246,7 +230,7 @@ impl<'a> Issue<'a> {
 
     fn explain(&mut self, faults: &[&FaultRecord]) {
         let kinds: BTreeSet<&str> = faults.iter().map(|it| &*it.kind).collect();
-        for (.., meaning) in MEANINGS.iter().filter(|it| kinds.contains(it.0)) {
+        for (_, meaning) in MEANINGS.iter().filter(|it| kinds.contains(it.0)) {
             self.paragraph(meaning);
         }
         let mut calls: BTreeSet<Call> = faults.iter().filter_map(|it| held_call(it)).collect();

@@ -64,6 +64,7 @@ struct FailingStates {
     /// Those of the store's finding. Several reasons can lead to the same one.
     id: Option<String>,
     title: Option<String>,
+    headline: Option<String>,
     /// The weakest model that shows it.
     model: Option<Model>,
     fault: String,
@@ -157,7 +158,7 @@ pub(super) fn progress(
 
 impl FailingStates {
     fn heading(&self) -> String {
-        match (self.id.as_ref().zip(self.title.as_ref()), &self.run) {
+        match (self.id.as_ref().zip(self.headline.as_ref()), &self.run) {
             (Some((id, title)), _) => format!("{id} {title}"),
             (None, Some(_)) => "invalid".into(),
             (None, None) => "unconfirmed".into(),
@@ -366,6 +367,7 @@ impl Summary {
                 |it: &Occurrence| it.run == name && Some(it.failure.signature()) == signature;
             let finding = of_store.iter().find(|it| it.occurrences.iter().any(is_own));
             (own.id, own.title) = finding.map(|it| (it.id.clone(), it.title.clone())).unzip();
+            own.headline = finding.map(|it| it.headline.clone());
         }
         let order: Vec<_> = self.findings.iter().map(|it| it.id.clone()).collect();
         self.findings

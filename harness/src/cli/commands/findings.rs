@@ -74,7 +74,7 @@ impl Findings {
                     if other.state == State::New && other.only_with.contains(id) {
                         note(format_args!(
                             "its runs also have {}, which is new: {}",
-                            other.id, other.title
+                            other.id, other.headline
                         ));
                     }
                 }
@@ -121,7 +121,8 @@ fn list(context: &Context, known: &Known, checks: bool) -> anyhow::Result<Exit> 
     }
     let folders = ordeal_store::sweeps::all_runs(&context.store)?;
     let runs = folders.len();
-    let mut text: String = all.iter().map(describe).collect();
+    let groups = all.chunk_by(|_, next| next.listed_with.is_some());
+    let mut text: String = groups.map(|it| describe(&it[0], &it[1..])).collect();
     let urgent = all.iter().filter(|it| it.state <= State::New).count();
     let _ = write!(
         text,
@@ -162,11 +163,11 @@ fn list(context: &Context, known: &Known, checks: bool) -> anyhow::Result<Exit> 
     })
 }
 
-fn describe(finding: &Finding) -> String {
+fn describe(finding: &Finding, related: &[Finding]) -> String {
     let Finding {
         id,
         system,
-        title,
+        headline,
         example,
         ..
     } = finding;
@@ -178,11 +179,11 @@ fn describe(finding: &Finding) -> String {
     if let Some(build) = &finding.fixed_in {
         let _ = write!(seen, "; not on build {build}");
     }
-    if !finding.only_with.is_empty() {
-        let others = finding.only_with.join(", ");
+    if let Some(workload) = &finding.fails_without_faults {
         let _ = write!(
             seen,
-            "\n            only together with {others}, which may be the same bug"
+            "\n  note:     {}",
+            findings::warning_without_faults(workload)
         );
     }
     if finding.verdict == Verdict::Unknown {
@@ -194,19 +195,42 @@ fn describe(finding: &Finding) -> String {
             "\n  listed:   as {listed}, which may cover other findings too"
         );
     }
-    let link = finding
-        .link
-        .as_ref()
-        .map(|it| format!("  link:     {it}\n"));
-    format!(
-        "{id} ({}) {system}: {title}\n  seen:     in {}, {seen}\n  smallest: {} {}\n            {}\n{}\n",
-        <&str>::from(finding.state),
-        many(finding.runs.len(), "run"),
-        example.run,
-        clip(&example.circumstances, 80),
-        clip(&example.reason, 200),
-        link.unwrap_or_default()
-    )
+    let mut lines = vec![
+        format!(
+            "{id} ({}) {system}: {headline}",
+            <&str>::from(finding.state)
+        ),
+        format!("  seen:     in {}, {seen}", many(finding.runs.len(), "run")),
+        format!(
+            "  smallest: {} {}",
+            example.run,
+            clip(&example.circumstances, 80)
+        ),
+    ];
+    if !example.failure.is_specific() {
+        lines.push(format!("            {}", clip(&example.reason, 200)));
+    }
+    lines.extend(finding.link.iter().map(|it| format!("  link:     {it}")));
+    for Finding {
+        id,
+        state,
+        headline,
+        runs,
+        example,
+        ..
+    } in related
+    {
+        lines.push(format!(
+            "  with it:  {id} ({}) {headline}",
+            <&str>::from(*state)
+        ));
+        lines.push(format!(
+            "            in {}; smallest: {}",
+            many(runs.len(), "run"),
+            example.run
+        ));
+    }
+    lines.join("\n") + "\n\n"
 }
 
 fn conclusion(context: &Context, finding: &Finding, result: &Retest) -> (Exit, String) {

@@ -82,6 +82,7 @@ impl Recheck {
             report.write()?;
         } else {
             note("the run's stored verdict and report are left unchanged");
+            return show::show_in_full(context, &report);
         }
         show::show(context, &report)
     }

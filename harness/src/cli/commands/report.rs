@@ -8,7 +8,7 @@ use ordeal_control::stderr::note;
 use ordeal_review::report::{self, NotARun, Report};
 use serde_json::json;
 
-use crate::cli::{Context, Exit, UsageError};
+use crate::cli::{Context, Exit, UsageError, show};
 
 /// Show the report of a run as text, HTML, XML, Markdown, JSON or SVG
 #[derive(Debug, Args)]
@@ -28,6 +28,10 @@ pub(super) struct ReportCommand {
     /// Output format
     #[arg(long, value_enum, default_value_t = Format::Text)]
     format: Format,
+
+    /// For an invalid run, also print the settings, the figures and every anomaly
+    #[arg(long)]
+    full: bool,
 
     /// Output file, or - for stdout [default: stdout; for html, report.html in the run's folder]
     #[arg(short, long, value_name = "FILE")]
@@ -109,7 +113,8 @@ impl ReportCommand {
             self.format
         };
         let text = match format {
-            Format::Text => report.terminal(context.color),
+            Format::Text if self.full => report.terminal(context.color),
+            Format::Text => show::text(context, &report),
             Format::Html => report.html()?,
             Format::Svg => report.svg()?,
             Format::Junit => report.junit(),

@@ -71,7 +71,7 @@ impl Shrink {
         let finding = findings::is_id(&self.run).then(|| context.open_finding(&self.run).ok());
         let renamed = finding.flatten().filter(|it| it.id != self.run);
         let renamed = renamed.map_or_else(String::new, |it| {
-            format!("{} is now {} {}\n", self.run, it.id, it.title)
+            format!("{} is now {} {}\n", self.run, it.id, it.headline)
         });
         let text = format!(
             "{sizes}\n{renamed}it failed again in {failed} of {repeated} runs; run `{}` to repeat it\n\n{}",

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
+use ordeal_checker::findings::Finding;
 use ordeal_checker::{Report, Verdict};
 use serde::{Deserialize, Serialize};
 
-use super::{CRASHES, Incident, Property, PropertyKind, RECOVERY, Results};
+use super::{CRASHES, Incident, Property, PropertyKind, RECOVERY, Results, ServerError};
 
 const CAUSAL: &str = "causal";
 
@@ -169,6 +170,26 @@ impl Failure {
             Some(first) => self.heading_with(&format!("{} in", first.id)),
             None => self.to_string(),
         }
+    }
+
+    /// What a server did, with the numbers and paths that the signature masks: `crashes: page 7 is torn`. `log` has the
+    /// lines of its evidence. None if it is no failure of a server.
+    pub fn as_logged(&self, log: &str) -> Option<String> {
+        let behaviour = self.behaviour.as_ref()?;
+        let logged = self
+            .error()
+            .and_then(|title| ServerError::as_logged(log, title));
+        Some(match logged.as_deref().or(self.error()) {
+            Some(error) if self.is_own_error => format!("{behaviour}: {error}"),
+            Some(status) => format!("{behaviour} ({status})"),
+            None => behaviour.clone(),
+        })
+    }
+
+    /// The checker's or the harness's finding that it stands for, in its [evidence](Self::evidence).
+    pub fn finding_in(&self, evidence: &Property) -> Option<Finding> {
+        let violations = evidence.violations().into_iter();
+        violations.min_by_key(|it| Some(&*it.id) != self.anomaly())
     }
 
     pub fn anomaly(&self) -> Option<&str> {

@@ -302,6 +302,13 @@ impl FaultRecord {
         Fault::properties_of(kind).outage
     }
 
+    /// True if it acts on a node's process, disk, clock or membership, and not only on its speed or its network.
+    pub fn changes_state(&self) -> bool {
+        self.restarts_daemon()
+            || self.strain() != Strain::Ordinary
+            || self.fault().is_some_and(Fault::is_instant)
+    }
+
     /// True if the fault ends the daemon's process, which then has to recover.
     pub fn restarts_daemon(&self) -> bool {
         matches!(

@@ -45,6 +45,7 @@ pub use property::{Property, PropertyKind, Violation};
 pub use raft_rules::RaftRule;
 pub use server_error::ServerError;
 pub use stalls::Stall;
+pub use words::occasion;
 
 /// The kind of fault that an operator's command is recorded as.
 pub const BY_HAND: &str = "by hand";

@@ -35,6 +35,9 @@ pub struct Property {
     /// True if it is valid because the playbook allows what was found.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_waived: bool,
+    /// True if a release up to 0.3 has checked its history. Its proof need not be the earliest.
+    #[serde(skip)]
+    pub is_of_earlier_release: bool,
     /// What the harness saw on the nodes, the most important first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub evidence: Vec<NodeEvidence>,
@@ -115,6 +118,7 @@ impl Property {
             level: None,
             is_due_to_load: false,
             is_waived: false,
+            is_of_earlier_release: false,
             evidence: Vec::new(),
             verdict: report.verdict,
             reason: report.reason.clone().unwrap_or_default(),
@@ -176,6 +180,11 @@ impl Property {
     /// The nodes of its most important evidence.
     pub fn nodes(&self) -> impl Iterator<Item = &String> {
         self.evidence.iter().take(1).flat_map(|it| &it.nodes)
+    }
+
+    /// The log lines of its most important evidence.
+    pub fn log(&self) -> &[String] {
+        self.evidence.first().map_or(&[], |it| &it.log)
     }
 
     /// True if the harness observed it on the nodes, so that it does not depend on the history.

@@ -1,4 +1,4 @@
-//! The sentences about a fault, for the terminal, the pages, Markdown and issues alike. No code reads them back.
+//! The sentences about faults, for the terminal, the pages, Markdown and issues alike. No code reads them back.
 
 use std::fmt;
 
@@ -8,6 +8,58 @@ use super::{FaultRecord, Leadership, Trigger};
 
 /// The most losses that a description names.
 const LOSSES_NAMED: usize = 2;
+
+/// A title names at most this many kinds of faults.
+const KINDS_NAMED: usize = 3;
+
+/// The end of a title, such as `after a pause and a kill`. `is_on_leader` is true if all these faults were aimed at the leader.
+pub fn occasion(kinds: &[&str], is_on_leader: bool) -> String {
+    let nouns: Vec<&str> = kinds.iter().map(|kind| noun(kind)).collect();
+    match (kinds, &nouns[..]) {
+        (["partition"], _) if is_on_leader => "after the leader is cut off".into(),
+        (["kill"], _) if is_on_leader => "after the leader is killed".into(),
+        (["pause"], _) if is_on_leader => "after the leader is paused".into(),
+        (_, []) => "without faults".into(),
+        (_, [only]) if is_on_leader => format!("after {only} on the leader"),
+        (_, [only]) => format!("after {only}"),
+        _ if kinds.len() > KINDS_NAMED => format!("after {} kinds of faults", kinds.len()),
+        (_, [others @ .., last]) => format!("after {} and {last}", others.join(", ")),
+    }
+}
+
+fn noun(kind: &str) -> &str {
+    match kind {
+        "kill" => "a kill",
+        "stop" => "a restart",
+        "pause" => "a pause",
+        "restart" => "a rolling restart",
+        "upgrade" => "an upgrade",
+        "slow" => "a slowdown",
+        "busy" => "CPU load",
+        "memory" => "memory pressure",
+        "partition" => "a partition",
+        "loss" => "packet loss",
+        "delay" => "packet delay",
+        "reorder" => "reordered packets",
+        "duplicate" => "duplicated packets",
+        "rate" => "a bandwidth limit",
+        "corrupt" => "corrupted packets",
+        "message" => "a message fault",
+        "client" => "a client connection fault",
+        "full-disk" => "a full disk",
+        "power-cut" => "a power cut",
+        "reboot" => "a reboot",
+        "disk" => "a disk fault",
+        "damage" => "file corruption",
+        "clock" => "clock skew",
+        "command" => "a custom fault",
+        "chore" => "a maintenance task",
+        "membership" => "a membership change",
+        "manual" => "a manual step",
+        super::BY_HAND => "an operator's command",
+        other => other,
+    }
+}
 
 impl FaultRecord {
     /// All that is known of the turn: `n1 killed; after n1 logged "elected"`.
@@ -137,5 +189,29 @@ mod tests {
             trigger.briefly().unwrap(),
             r#"n3 logged "applying snapshot", and then began to sync "/db/wal""#
         );
+    }
+
+    #[test]
+    fn a_title_has_words_for_every_kind_of_fault() {
+        for kind in Fault::KINDS {
+            assert_ne!(noun(kind), *kind);
+        }
+        for (kinds, is_on_leader, words) in [
+            (&[][..], true, "without faults"),
+            (&["partition"], true, "after the leader is cut off"),
+            (&["partition"], false, "after a partition"),
+            (
+                &["disk", "kill", "loss"],
+                true,
+                "after a disk fault, a kill and packet loss",
+            ),
+            (
+                &["disk", "kill", "loss", "stop"],
+                false,
+                "after 4 kinds of faults",
+            ),
+        ] {
+            assert_eq!(occasion(kinds, is_on_leader), words);
+        }
     }
 }

@@ -35,8 +35,12 @@ pub(crate) struct Circumstances {
     pub since_ns: u64,
     /// The time at which the violation was proven.
     pub(crate) proven_ns: u64,
+    /// The wrong answers, if they can be told in a sentence.
     #[serde(skip)]
-    has_answers: bool,
+    pub(super) answers: Option<String>,
+    /// For a lost write: the time of its acknowledgement, and that in words.
+    #[serde(skip)]
+    pub(super) write: Option<(u64, String)>,
 }
 
 impl Circumstances {
@@ -62,19 +66,37 @@ impl Circumstances {
         let since_ns = ops.iter().map(|op| op.time).min()?;
         let before = || before_proof(since_ns, last.time, faults);
         let is_lost = finding.kind == Kind::LostWrite;
-        let (nodes, faults) = match cluster.loss(ops, last).filter(|_| is_lost) {
-            Some((loss, written_ns)) => (loss, since_write(written_ns, last.time, faults)),
+        let loss = cluster.loss(ops, last).filter(|_| is_lost);
+        let write = loss.as_ref().map(|it| it.2);
+        let call = |op: &Op| format!("{} {}", op.f, clip(&op.value.to_string(), VALUE_BYTES_MAX));
+        let (nodes, faults) = match loss {
+            Some((loss, written_ns, _)) => (loss, since_write(written_ns, last.time, faults)),
             None if finding.is_anomaly || !finding.transactions.is_empty() => {
                 (cluster.anomaly(ops, last), before())
             }
             None => (cluster.contradiction(ops, last), before()),
         };
+        let answers = match write {
+            Some(write) => Some(format!(
+                "the {} is missing on {}.",
+                call(write),
+                cluster.node(last, ops)
+            )),
+            None => (!finding.is_anomaly && finding.transactions.is_empty()).then(|| nodes.clone()),
+        };
+        let write = write.map(|op| {
+            (
+                op.time,
+                format!("{} acknowledged {}.", cluster.node(op, ops), call(op)),
+            )
+        });
         Some(Self {
             nodes,
             faults,
             since_ns,
             proven_ns: last.time,
-            has_answers: !finding.is_anomaly && finding.transactions.is_empty(),
+            answers,
+            write,
         })
     }
 
@@ -102,7 +124,8 @@ impl Circumstances {
             faults: before_proof(faults_since_ns, time_ns, &cluster.faults),
             since_ns: time_ns,
             proven_ns: time_ns,
-            has_answers: false,
+            answers: None,
+            write: None,
         }
     }
 
@@ -126,7 +149,8 @@ impl Circumstances {
             faults: before_proof(since_ns.unwrap_or(0), time_ns, &cluster.faults),
             since_ns: since_ns.unwrap_or(time_ns),
             proven_ns: time_ns,
-            has_answers: false,
+            answers: None,
+            write: None,
         })
     }
 
@@ -137,16 +161,8 @@ impl Circumstances {
             faults: before_proof(time_ns, time_ns, faults),
             since_ns: time_ns,
             proven_ns: time_ns,
-            has_answers: false,
-        }
-    }
-
-    /// The answers that contradict each other, if they can be told in a sentence. Otherwise the checker's `reason`.
-    pub(super) fn summary<'a>(&'a self, reason: &'a str) -> &'a str {
-        if self.has_answers {
-            &self.nodes
-        } else {
-            reason
+            answers: None,
+            write: None,
         }
     }
 
@@ -223,9 +239,9 @@ impl Cluster {
         )
     }
 
-    /// Describes a lost write, and returns the time of its invocation. None unless the proof has exactly
+    /// Describes a lost write, and returns the time of its invocation and its answer. None unless the proof has exactly
     /// one acknowledged write, and ends with a read.
-    fn loss(&self, ops: &[Op], last: &Op) -> Option<(String, u64)> {
+    fn loss<'a>(&self, ops: &'a [Op], last: &Op) -> Option<(String, u64, &'a Op)> {
         let mut writes = responses(ops).filter(|op| op.index != last.index && !is_read(op));
         let write = writes.next()?;
         if writes.next().is_some() || !is_read(last) && last.f != "txn" {
@@ -241,7 +257,7 @@ impl Cluster {
             self.node(last, ops),
             moment_ns(last.time)
         );
-        Some((text, invocation.unwrap_or(write).time))
+        Some((text, invocation.unwrap_or(write).time, write))
     }
 }
 

@@ -48,6 +48,9 @@ pub(crate) struct FaultView {
     /// True if it can destroy data that a node has synced.
     #[serde(skip)]
     pub(crate) harms_data: bool,
+    /// True if it matters however short it is, unlike a pause or a fault of the network.
+    #[serde(skip)]
+    pub(crate) changes_state: bool,
 }
 
 impl FaultView {
@@ -73,6 +76,7 @@ impl FaultView {
             healed: fault.healed,
             may_have_acted: fault.outcome() == TurnOutcome::Uncertain,
             harms_data: !fault.strain().keeps_synced_data(),
+            changes_state: fault.changes_state(),
             ..Self::default()
         }
     }

@@ -55,6 +55,16 @@ pub struct Paragraph {
     pub steps: Vec<String>,
 }
 
+impl Paragraph {
+    pub(crate) fn new(finding: &Finding, room: Room) -> Self {
+        Self {
+            heading: heading(finding),
+            operations: shortened(&operations(finding), room.operations),
+            steps: shortened(&steps_beyond_operations(finding), room.steps),
+        }
+    }
+}
+
 impl FindingView {
     pub(crate) fn new(finding: &Finding) -> Self {
         Self {
@@ -110,11 +120,7 @@ pub fn paragraphs(property: &Property, first: Room, others: Room) -> Vec<Paragra
     let mut findings = property.findings();
     findings.retain(is_serious);
     let rooms = std::iter::once(first).chain(std::iter::repeat(others));
-    let paragraph = |(finding, room): (&Finding, Room)| Paragraph {
-        heading: heading(finding),
-        operations: shortened(&operations(finding), room.operations),
-        steps: shortened(&steps_beyond_operations(finding), room.steps),
-    };
+    let paragraph = |(finding, room)| Paragraph::new(finding, room);
     let mut paragraphs: Vec<Paragraph> = findings.iter().zip(rooms).map(paragraph).collect();
     let steps = &property.report.explanation;
     if !steps.is_empty() && findings.iter().all(|it| it.explanation != *steps) {

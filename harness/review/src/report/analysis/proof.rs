@@ -65,7 +65,7 @@ pub(crate) fn proofs(property: &Property, cluster: &Cluster) -> Vec<Proof> {
     proofs
 }
 
-fn proof(finding: &Finding, cluster: &Cluster) -> Proof {
+pub(crate) fn proof(finding: &Finding, cluster: &Cluster) -> Proof {
     let ops = &finding.ops;
     let mut bars = bars(ops, cluster);
     let bars_left_out = bars.len().saturating_sub(BARS_MAX);

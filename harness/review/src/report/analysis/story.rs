@@ -1,78 +1,141 @@
 //! The story of an invalid run: what was done, what the node said, and what the clients saw, up to the first symptom.
 
+use ordeal_checker::findings::Finding;
 use ordeal_store::verdict::failure::Failure;
-use ordeal_store::verdict::{Outage, Property, RECOVERY, ServerError, Trigger};
+use ordeal_store::verdict::{Outage, Property, RECOVERY, Trigger};
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::circumstances::Circumstances;
 use super::faults::FaultView;
+use super::story_faults::Focus;
 use crate::report::Report;
 use crate::report::text::{clip, count, duration_ns, many};
 
-const LINES_MAX: usize = 6;
 const LINE_BYTES_MAX: usize = 400;
 
 /// One line of the story of an invalid run.
-#[derive(Clone, Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, JsonSchema)]
 pub(crate) struct Event {
     pub time_ns: u64,
     pub text: String,
     /// False for what Ordeal did.
     pub(crate) is_symptom: bool,
+    /// The number of the fault that it tells.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fault: Option<usize>,
+    /// The ID of the anomaly that it tells, such as `stale-read`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    anomaly: Option<String>,
 }
 
 impl Event {
+    fn at(time_ns: u64, text: &str) -> Event {
+        Event {
+            time_ns,
+            text: clip(text, LINE_BYTES_MAX),
+            ..Event::default()
+        }
+    }
+
     pub(crate) fn time(&self) -> String {
         format!("{:.1} s", self.time_ns as f64 / 1e9)
     }
 }
 
+/// A failure, placed in time.
+pub(crate) struct Symptom {
+    pub(crate) failure: Failure,
+    /// See [`Failure::evidence`].
+    pub(crate) evidence: Property,
+    pub(crate) finding: Finding,
+    circumstances: Option<Circumstances>,
+    time_ns: u64,
+}
+
 /// In order of time. Empty unless the run is invalid.
 pub(crate) fn of(report: &Report) -> Vec<Event> {
-    let mut events = symptoms(report);
-    let Some(first_ns) = events.first().map(|it| it.time_ns) else {
-        return events;
+    tell(report, &symptoms(report))
+}
+
+/// The earliest failure, and then the next one that is the worst of its property.
+pub(crate) fn symptoms(report: &Report) -> Vec<Symptom> {
+    let results = report.results();
+    let failures = Failure::all(results);
+    let mut all = Vec::new();
+    for (at, failure) in failures.iter().enumerate() {
+        // A failed recovery comes after its crash, and says more.
+        let is_last = failures[at + 1..]
+            .iter()
+            .all(|it| it.signature() != failure.signature());
+        let Some(worst) = Symptom::new(report, failure).filter(|_| is_last) else {
+            continue;
+        };
+        let violations = worst.evidence.violations();
+        let mut milder = failure.later(results);
+        milder.retain(|other| violations.iter().any(|it| Some(&*it.id) == other.anomaly()));
+        all.push(worst);
+        all.extend(milder.iter().filter_map(|it| Symptom::new(report, it)));
+    }
+    all.sort_by_key(|it| it.time_ns);
+    let mut all = all.into_iter();
+    let first = all.next();
+    first
+        .into_iter()
+        .chain(all.find(|it| failures.contains(&it.failure)))
+        .collect()
+}
+
+/// The story that leads to the first of these symptoms.
+pub(crate) fn tell(report: &Report, symptoms: &[Symptom]) -> Vec<Event> {
+    let (Some(first), Some(last)) = (symptoms.first(), symptoms.last()) else {
+        return Vec::new();
     };
-    let mut faults: Vec<&FaultView> = report.cluster.faults.iter().collect();
-    faults.retain(|it| (it.installed || it.may_have_acted) && it.start_ns <= first_ns);
-    let room = LINES_MAX - events.len();
-    let done = |time_ns, text| Event {
-        time_ns,
-        text,
-        is_symptom: false,
+    let struck = report
+        .cluster
+        .faults
+        .iter()
+        .filter(|it| it.installed || it.may_have_acted);
+    let struck = struck.filter(|it| it.start_ns <= last.time_ns);
+    let (before, between): (Vec<_>, Vec<_>) = struck.partition(|it| it.start_ns <= first.time_ns);
+    let write = first
+        .circumstances
+        .as_ref()
+        .and_then(|it| it.write.as_ref());
+    let answering = first.finding.ops.iter().filter_map(|op| op.node.as_ref());
+    let nodes: Vec<String> = first.evidence.nodes().chain(answering).cloned().collect();
+    let focus = Focus {
+        nodes: &nodes,
+        proven_ns: first.time_ns,
+        written_ns: write.map(|it| it.0),
     };
-    if faults.is_empty() {
-        events.push(done(
+    let (told, others) = focus.choose(before);
+    let mut events = Vec::from_iter(write.map(|(time_ns, text)| Event::at(*time_ns, text)));
+    if told.is_empty() {
+        events.push(Event::at(
             0,
-            "The clients began. No fault came before the failure.".into(),
+            "The clients began. No fault came before the failure.",
         ));
-    } else if faults.len() > room {
-        // Those on the nodes that have failed stay first, then the last one, then those whose damage lasts.
-        let (last, results) = (faults[faults.len() - 1].number, report.results());
-        let failed = Failure::all(results).into_iter();
-        let failed: Vec<String> = failed.flat_map(|it| it.nodes(results)).collect();
-        faults.sort_by_key(|it| {
-            let is_on_failed = failed.iter().any(|node| it.affects(node));
-            let lasts = it.harms_data || !it.losses.is_empty();
-            (is_on_failed, it.number == last, lasts, it.number)
-        });
-        let others: Vec<_> = faults.drain(..=faults.len() - room).collect();
-        let kinds: std::collections::BTreeSet<&str> = others.iter().map(|it| &*it.kind).collect();
-        let text = format!(
-            "Left out here: {} ({}).",
-            many(others.len(), "fault"),
-            Vec::from_iter(kinds).join(", ")
-        );
-        let first_ns = others.iter().map(|it| it.start_ns).min();
-        events.push(done(first_ns.unwrap_or(0), text));
     }
-    events.extend(faults.iter().map(|it| done(it.start_ns, plainly(it))));
+    events.extend([others, between].iter().filter_map(|it| left_out(it)));
+    events.extend(told.iter().map(|it| Event {
+        fault: Some(it.number),
+        ..Event::at(it.start_ns, &plainly(it))
+    }));
+    events.extend(symptoms.iter().map(Symptom::event));
+    events.extend(aftermath(report, last.time_ns));
     events.sort_by_key(|it| (it.time_ns, it.is_symptom));
-    for event in &mut events {
-        event.text = clip(&event.text, LINE_BYTES_MAX);
-    }
     events
+}
+
+fn left_out(faults: &[&FaultView]) -> Option<Event> {
+    let first_ns = faults.iter().map(|it| it.start_ns).min()?;
+    let kinds: std::collections::BTreeSet<&str> = faults.iter().map(|it| &*it.kind).collect();
+    let kinds = Vec::from_iter(kinds).join(", ");
+    Some(Event::at(
+        first_ns,
+        &format!("Left out here: {} ({kinds}).", many(faults.len(), "fault")),
+    ))
 }
 
 /// A fault without its counters and patterns.
@@ -88,6 +151,9 @@ fn plainly(fault: &FaultView) -> String {
         }
         ("power-cut", _) => format!("{nodes} lost power"),
         (_, Some(Outage::Paused)) => format!("Ordeal paused {nodes} for {lasted}"),
+        (kind, None) if fault.healed && kind != "membership" && kind != "chore" => {
+            format!("{kind} fault for {lasted}: {what}")
+        }
         (kind, _) => format!("{kind}: {what}"),
     };
     let moment = fault.trigger.as_ref().and_then(Trigger::briefly);
@@ -103,50 +169,19 @@ fn plainly(fault: &FaultView) -> String {
     what + &details.into_iter().flatten().collect::<String>()
 }
 
-/// The failure of a server, in the server's own words.
-fn as_logged(failure: &Failure, title: &str, evidence: &Property) -> String {
-    let lines = evidence.evidence.iter().flat_map(|it| &it.log);
-    let log: Vec<&str> = lines.map(String::as_str).collect();
-    let logged = ServerError::as_logged(&log.join("\n"), title);
-    failure
-        .to_string()
-        .replacen(title, logged.as_deref().unwrap_or(title), 1)
-}
-
-/// The first two failures, and what an outage meant for the clients.
-fn symptoms(report: &Report) -> Vec<Event> {
-    let (results, end_ns) = (report.results(), report.timeline.end_ns);
-    let (failures, mut events) = (Failure::all(results), Vec::new());
-    for (at, failure) in failures.iter().enumerate() {
-        // A failed recovery comes after its crash, and says more.
-        let is_last = failures[at + 1..]
-            .iter()
-            .all(|it| it.signature() != failure.signature());
-        let Some(property) = failure.evidence(results).filter(|_| is_last) else {
-            continue;
-        };
-        let circumstances = Circumstances::of(&property, report);
+impl Symptom {
+    /// None unless the run proves this failure.
+    pub(crate) fn new(report: &Report, failure: &Failure) -> Option<Symptom> {
+        let (results, end_ns) = (report.results(), report.timeline.end_ns);
+        let evidence = failure
+            .evidence(results)
+            .filter(|_| !failure.is_undecided())?;
+        let circumstances = Circumstances::of(&evidence, report);
         let proven_ns = failure.proven_after(results).map(|it| it.as_nanos() as u64);
         let mut time_ns = proven_ns
             .or(circumstances.as_ref().map(|it| it.proven_ns))
             .unwrap_or(end_ns)
             .min(end_ns);
-        let text = match (failure.error(), circumstances) {
-            (Some(title), _) => {
-                let node = property.nodes().next().map(String::as_str);
-                let what = as_logged(failure, title, &property);
-                format!("{} {what}", node.unwrap_or("A node"))
-            }
-            (_, Some(it)) if !property.is_observed() => {
-                let summary = it.summary(&property.reason);
-                let violations = property.violations().into_iter();
-                let name = violations.min_by_key(|it| Some(&*it.id) != failure.anomaly());
-                let name = name.filter(|it| !summary.starts_with(&it.name));
-                let name = name.map(|it| format!(" ({})", it.name)).unwrap_or_default();
-                format!("The clients saw a violation{name}: {summary}")
-            }
-            _ => property.reason.clone(),
-        };
         if failure.property() == RECOVERY && failure.error().is_none() {
             // It began with the last heal, and not when the wait ran out.
             let heals = report
@@ -157,32 +192,74 @@ fn symptoms(report: &Report) -> Vec<Event> {
                 .map(|it| it.end_ns);
             time_ns = heals.filter(|it| *it <= time_ns).max().unwrap_or(time_ns);
         }
-        events.push(Event {
+        Some(Symptom {
+            failure: failure.clone(),
+            finding: failure.finding_in(&evidence)?,
+            evidence,
+            circumstances,
             time_ns,
-            text,
-            is_symptom: true,
-        });
+        })
     }
-    events.sort_by_key(|it| it.time_ns);
-    events.truncate(2);
-    if let Some(last) = events
-        .last()
-        .filter(|_| failures.iter().all(Failure::is_outage) && report.operations() > 0)
-    {
-        let text = match report.timeline.ok_between(last.time_ns, end_ns).round() as u64 {
-            0 => "The clients got no answer from then on.".into(),
-            answers => format!(
-                "The clients got about {} more answers, and none was found to be wrong.",
-                count(answers)
+
+    /// What a reader should know before trusting its story.
+    pub(crate) fn caveat(&self) -> Option<&'static str> {
+        self.evidence.is_of_earlier_release.then_some(
+            "An earlier release has checked this run, so this may not be its first violation. `ordeal recheck` finds that.",
+        )
+    }
+
+    fn event(&self) -> Event {
+        let Symptom {
+            failure,
+            evidence,
+            finding,
+            ..
+        } = self;
+        let logged = failure
+            .error()
+            .and_then(|_| failure.as_logged(&evidence.log().join("\n")));
+        let text = match (logged, &self.circumstances) {
+            (Some(what), _) => format!(
+                "{} {what}",
+                evidence.nodes().next().map_or("A node", String::as_str)
             ),
+            (_, Some(it)) if !evidence.is_observed() => match &it.answers {
+                Some(answers) => {
+                    format!("The clients saw a violation ({}): {answers}", finding.name)
+                }
+                None => format!("The clients saw a violation: {}", evidence.reason),
+            },
+            _ => evidence.reason.clone(),
         };
-        events.push(Event {
-            time_ns: end_ns,
-            text,
+        Event {
             is_symptom: true,
-        });
+            anomaly: Some(finding.id.clone()),
+            ..Event::at(self.time_ns, &text)
+        }
     }
-    events
+}
+
+/// What an outage meant for the clients.
+fn aftermath(report: &Report, since_ns: u64) -> Option<Event> {
+    if report.operations() == 0
+        || !Failure::all(report.results())
+            .iter()
+            .all(Failure::is_outage)
+    {
+        return None;
+    }
+    let end_ns = report.timeline.end_ns;
+    let text = match report.timeline.ok_between(since_ns, end_ns).round() as u64 {
+        0 => "The clients got no answer from then on.".into(),
+        answers => format!(
+            "The clients got about {} more answers, and none was found to be wrong.",
+            count(answers)
+        ),
+    };
+    Some(Event {
+        is_symptom: true,
+        ..Event::at(end_ns, &text)
+    })
 }
 
 #[cfg(test)]
@@ -218,18 +295,12 @@ mod tests {
     fn an_error_is_told_with_its_numbers() {
         let title = "commit N is out of range";
         let failure = serde_json::json!({"property": "crashes", "broken": [], "behaviour": "crashes", "error": title});
-        let failure = serde_json::from_value(failure).unwrap();
-        let mut evidence = Property::new("crashes", ordeal_checker::Verdict::Invalid, None);
+        let failure: Failure = serde_json::from_value(failure).unwrap();
+        assert_eq!(failure.as_logged("").unwrap(), format!("crashes: {title}"));
         assert_eq!(
-            as_logged(&failure, title, &evidence),
-            format!("crashes: {title}")
-        );
-        evidence.explain_with(vec![ordeal_store::verdict::NodeEvidence {
-            log: vec!["panic: commit 1059 is out of range".into()],
-            ..Default::default()
-        }]);
-        assert_eq!(
-            as_logged(&failure, title, &evidence),
+            failure
+                .as_logged("panic: commit 1059 is out of range")
+                .unwrap(),
             "crashes: commit 1059 is out of range"
         );
     }

@@ -31,7 +31,7 @@ pub struct JsonReport {
     reason: String,
     /// The usual names of the violations, such as `stale read`.
     violations: Vec<String>,
-    /// For an invalid run: what was done and what went wrong, in at most six lines.
+    /// For an invalid run: what was done and what went wrong, in a few lines.
     story: Vec<story::Event>,
     /// The system with its version, the workloads, the faults, and the command that repeats the run.
     tested: Tested,

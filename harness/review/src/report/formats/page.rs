@@ -3,6 +3,8 @@
 //! The system under test controls what is in the history. The template engine therefore escapes all
 //! text, and the page's content security policy allows only our own script, by its hash.
 
+use std::sync::LazyLock;
+
 use anyhow::Result;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD as BASE64;
@@ -51,6 +53,12 @@ const SCRIPT: &str = concat!(
     include_str!("assets/controls.js"),
 );
 
+/// The part of it that draws a proof, for a page without a timeline.
+pub(super) const PROOF_SCRIPT: &str = concat!(
+    include_str!("assets/data.js"),
+    include_str!("assets/proof.js")
+);
+
 const ERRORS_SHOWN: usize = 20;
 const KEYS_SHOWN: usize = 50;
 const PLAYBOOK_BYTES_MAX: usize = 50_000;
@@ -75,11 +83,14 @@ pub struct HistoryFile {
     pub notes: Vec<String>,
 }
 
-/// Allows only our own script and style sheet, and no requests.
+/// Allows only our own scripts and style sheet, and no requests.
 pub fn content_security_policy() -> String {
-    let [script, style] = [SCRIPT, STYLE].map(|text| BASE64.encode(Sha256::digest(text)));
+    static HASHES: LazyLock<[String; 3]> = LazyLock::new(|| {
+        [SCRIPT, PROOF_SCRIPT, STYLE].map(|text| BASE64.encode(Sha256::digest(text)))
+    });
+    let [script, proof, style] = &*HASHES;
     format!(
-        "default-src 'none'; script-src 'sha256-{script}'; style-src 'sha256-{style}'; \
+        "default-src 'none'; script-src 'sha256-{script}' 'sha256-{proof}'; style-src 'sha256-{style}'; \
          img-src data:; base-uri 'none'; form-action 'self'"
     )
 }

@@ -139,6 +139,7 @@ pub(super) fn complete_property(property: &mut Property) {
         let name = property.name.trim_start_matches("workload ");
         let model = &property.report.model;
         let (workload, check) = name.split_once(": ").unwrap_or((name, model));
+        property.is_of_earlier_release = true;
         property.workload = Some(workload.to_owned());
         property.level = (check != model).then(|| check.to_owned());
     }

@@ -137,6 +137,11 @@ function operationChart(proof, bars, link) {
   );
   const show = () => {
     const key = bars.every((bar) => bar.key === bars[0].key) ? bars[0].key : "";
+    const report = document.getElementById("report");
+    if (report) {
+      location.href = `${report.href}#${new URLSearchParams({ ...around(first, last), key })}`;
+      return;
+    }
     updateView({ ...around(first, last), ...NO_FILTERS, key });
     document.getElementById("timeline").scrollIntoView();
   };
