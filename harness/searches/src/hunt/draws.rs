@@ -6,12 +6,14 @@ use anyhow::Context as _;
 use ordeal_playbook::{Availability, While};
 use ordeal_runner::Plan;
 use ordeal_system::generator;
+use ordeal_system::workload::{Kind, Load};
 use rand::{Rng, RngExt};
 
 use super::grammar::{Order, Outline};
 use super::scenes::Task;
 use super::schedule::{Mutator, Schedule};
 use super::stages::Stage;
+use super::subject::Dropped;
 use super::{Draw, Hunter, Part, Track};
 use crate::launcher::changed;
 
@@ -66,6 +68,10 @@ impl Hunter {
     /// The next run of a stage. It must keep the system's promise of availability, unless it has one of its own.
     pub(super) fn draw(&mut self, stage: Stage) -> anyhow::Result<Option<Draw>> {
         let mut drawn = self.draw_faults(stage)?;
+        if let Some(Draw { plan, track, .. }) = &mut drawn {
+            let spare = self.tracks[*track].plan.loaded.playbook.workloads.clone();
+            self.leave_out_failing_workloads(plan, &spare)?;
+        }
         if let Some(Draw { plan, .. }) = &mut drawn
             && let Some(within) = plan.system.definition.promises.available_within
             && plan.loaded.playbook.expect.available.is_none()
@@ -80,6 +86,55 @@ impl Hunter {
             plan.loaded = plan.loaded.clone().written_again()?;
         }
         Ok(drawn)
+    }
+
+    /// A workload that fails without faults would make every run invalid. If no other workload of the plan writes,
+    /// one of `spare` takes its place. If there is none, the plan stays as it is, since it can still find crashes.
+    pub(super) fn leave_out_failing_workloads(
+        &mut self,
+        plan: &mut Plan,
+        spare: &[Load],
+    ) -> anyhow::Result<()> {
+        let failing = self.summary.failing_workloads();
+        let is_sound = |load: &Load| !failing.contains(load.kind.name());
+        let (mut kept, left_out): (Vec<Load>, Vec<Load>) = plan
+            .loaded
+            .playbook
+            .workloads
+            .iter()
+            .cloned()
+            .partition(is_sound);
+        let Some(first) = left_out.first() else {
+            return Ok(());
+        };
+        let writes = |load: &Load| load.kind.writes(load);
+        if !kept.iter().any(writes) {
+            // A compaction among the plan's faults may end a watch.
+            let Some(other) = spare
+                .iter()
+                .find(|it| is_sound(it) && writes(it) && it.kind != Kind::WATCH)
+            else {
+                return Ok(());
+            };
+            kept.push(Load {
+                rate: first.rate.or(other.rate),
+                ..other.clone()
+            });
+        }
+        plan.loaded.playbook.workloads = kept;
+        // Goals can name the operations of a workload.
+        plan.loaded.playbook.expect = plan.loaded.playbook.expect.without_coverage();
+        plan.loaded = plan.loaded.clone().written_again()?;
+        for load in left_out {
+            let dropped = Dropped::whole(
+                &format!("the workload {}", load.kind.name()),
+                "it fails without faults".into(),
+            );
+            if !self.summary.dropped.contains(&dropped) {
+                self.summary.dropped.push(dropped);
+            }
+        }
+        Ok(())
     }
 
     fn draw_faults(&mut self, stage: Stage) -> anyhow::Result<Option<Draw>> {

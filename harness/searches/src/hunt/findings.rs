@@ -56,6 +56,13 @@ pub(super) struct RunCounts {
 pub(super) struct HuntFinding {
     pub(super) id: String,
     pub(super) title: String,
+    pub(super) headline: String,
+    /// The workload that has shown it before any fault, in a run of this hunt.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) fails_without_faults: Option<String>,
+    /// See [`findings::Finding::listed_with`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) listed_with: Option<String>,
     pub(super) verdict: Verdict,
     /// That of the first of `runs`.
     pub(super) failure: Failure,
@@ -170,6 +177,11 @@ impl StoreView {
             .collect()
     }
 
+    /// The names of the hunt's runs.
+    pub(super) fn names(&self) -> Vec<&String> {
+        self.own().into_keys().collect()
+    }
+
     pub(super) fn counts(&self) -> RunCounts {
         let own = self.own();
         RunCounts {
@@ -189,7 +201,7 @@ impl StoreView {
             .any(|it| it.1 == pattern)
     }
 
-    /// In the order in which they were found.
+    /// Those without faults first, then in the order in which they were found. Related ones stay together.
     pub(super) fn findings(&self, listed: &Known) -> Vec<HuntFinding> {
         let (own, of_store) = (
             self.own(),
@@ -201,9 +213,22 @@ impl StoreView {
             .collect();
         all.sort_by_cached_key(|it| {
             (
+                it.fails_without_faults.is_none(),
                 sweeps::name_of(&it.runs[0]),
                 it.failure.is_outage(),
                 it.id.clone(),
+            )
+        });
+        let places: BTreeMap<String, usize> = all.iter().map(|it| it.id.clone()).zip(0..).collect();
+        for finding in &mut all {
+            finding
+                .listed_with
+                .take_if(|head| !places.contains_key(head));
+        }
+        all.sort_by_key(|it| {
+            (
+                places[it.listed_with.as_ref().unwrap_or(&it.id)],
+                it.listed_with.is_some(),
             )
         });
         note_symptoms(&mut all);
@@ -221,7 +246,13 @@ impl StoreView {
             .filter_map(|it| Some((it, *own.get(&it.run)?)))
             .collect();
         let is_searched = |run: &StoredRun| self.searched.contains_key(&run.path);
-        seen.sort_by_key(|(it, run)| (it.failure.is_undecided(), !is_searched(run)));
+        seen.sort_by_key(|(it, run)| {
+            (
+                it.failure.is_undecided(),
+                !is_searched(run),
+                !it.faults.is_empty(),
+            )
+        });
         let &(first, first_run) = seen.first()?;
         let is_matched = seen.iter().all(|(it, run)| {
             run.matches
@@ -235,7 +266,10 @@ impl StoreView {
         });
         let uncovered: BTreeSet<String> = uncovered.map(|it| it.1.clone()).collect();
         // A smaller run can have another finding than the run that it came from, which then must not be shrunk again.
-        let is_own = |path: &String| seen.iter().any(|it| it.1.path == *path);
+        let is_own = |path: &String| {
+            seen.iter()
+                .any(|it| it.1.path == *path && is_as_calm(it.0, first))
+        };
         let shrunk = self
             .searched
             .iter()
@@ -247,7 +281,7 @@ impl StoreView {
         let shrunk = shrunk
             .map(|(_, (_, it))| it)
             .min_by_key(|it| it.faults.len());
-        let recipe = self.latest_recipe(&finding, &first.build);
+        let recipe = self.latest_recipe(&finding, first);
         // The runs of one finding can have different symptoms.
         let told = seen
             .iter()
@@ -270,17 +304,23 @@ impl StoreView {
             symptom_of: None,
             id: finding.id,
             title: finding.title,
+            headline: finding.headline,
+            fails_without_faults: seen
+                .iter()
+                .find_map(|it| it.0.workload_without_faults())
+                .cloned(),
+            listed_with: finding.listed_with,
             only_with: finding.only_with,
         })
     }
 
     /// Also one that `ordeal shrink` or another hunt has made.
-    fn latest_recipe(&self, finding: &findings::Finding, build: &str) -> Option<Shrunk> {
+    fn latest_recipe(&self, finding: &findings::Finding, first: &Occurrence) -> Option<Shrunk> {
         let mut of_build = finding
             .occurrences
             .iter()
             .rev()
-            .filter(|it| it.build == build);
+            .filter(|it| it.build == first.build && is_as_calm(it, first));
         of_build.find_map(|it| {
             let run = self.runs.get(&it.run)?;
             let recipe = run.recipe.as_ref()?;
@@ -313,6 +353,11 @@ impl StoreView {
     }
 }
 
+/// A run with faults cannot be the smallest of a finding that also came without any.
+fn is_as_calm(one: &Occurrence, first: &Occurrence) -> bool {
+    one.faults.is_empty() || !first.faults.is_empty()
+}
+
 /// One bug often breaks several properties. An error of the server is never a mere symptom, and a known finding hides no other.
 fn note_symptoms(all: &mut [HuntFinding]) {
     let (mut order, mut causes): (Vec<usize>, Vec<usize>) = ((0..all.len()).collect(), Vec::new());
@@ -321,6 +366,7 @@ fn note_symptoms(all: &mut [HuntFinding]) {
         let own = &all[at];
         let explains = |cause: &HuntFinding| {
             own.only_with.contains(&cause.id)
+                && own.fails_without_faults.is_some() == cause.fails_without_faults.is_some()
                 && (own.known, own.verdict) == (cause.known, cause.verdict)
         };
         let cause = causes.iter().copied().find(|it| explains(&all[*it]));
@@ -336,6 +382,8 @@ fn is_match(failure: &Failure, property: Option<&Property>, pattern: &str) -> bo
         failure.heading(),
         failure.title(property),
     ];
+    // The start of its headline.
+    headings.extend(property.map(|it| findings::symptom(failure, it)));
     headings.extend(failure.former().map(|it| it.to_string()));
     let details = property.into_iter();
     let details = details.flat_map(|it| it.report.explanation.iter().chain([&it.reason]));

@@ -99,12 +99,12 @@ impl fmt::Display for PassProgress {
             _ if percent == 100 => write!(f, "{name:?} pass: done."),
             Some(minutes @ ..120) => write!(
                 f,
-                "{name:?} pass: {percent}% done, about {} left.",
+                "{name:?} pass: {percent}% done; the rest takes about {}.",
                 many(minutes, "minute")
             ),
             Some(minutes) => write!(
                 f,
-                "{name:?} pass: {percent}% done, about {} hours left.",
+                "{name:?} pass: {percent}% done; the rest takes about {} hours.",
                 minutes / 60
             ),
             None => write!(f, "{name:?} pass: {percent}% done."),
@@ -128,7 +128,7 @@ mod tests {
         };
         assert_eq!(
             after(62, 38, 43),
-            "First pass: 62% done, about 6 minutes left."
+            "First pass: 62% done; the rest takes about 6 minutes."
         );
         assert_eq!(after(999, 1, 999), "First pass: 99% done.");
         assert_eq!(after(7, 0, 0), "First pass: done.");

@@ -195,12 +195,13 @@ impl<'a> Hunt<'a> {
     }
 
     fn sweep(&self, pass: Pass, variant: usize) -> Result<()> {
-        let (pool, hunter) = (self.pool, self.hunter());
-        let (plan, shard, calls) = (
+        let (pool, mut hunter) = (self.pool, self.hunter());
+        let (mut plan, shard, calls) = (
             hunter.sweeps[variant].clone(),
             hunter.options.shard,
             hunter.scenes.calls.clone(),
         );
+        hunter.leave_out_failing_workloads(&mut plan, &[])?;
         drop(hunter);
         let options = sweep::Options {
             models: [].into(),

@@ -151,6 +151,7 @@ impl Hunter {
             "gaps": summary.gaps.iter().map(ToString::to_string).collect::<Vec<_>>(),
             "strikes": scenes::KINDS,
             "grid": self.scenes.grid(),
+            "runs": self.view.names(),
             "is_running": is_running,
         });
         let file = self.place.store.join(format!(

@@ -1,12 +1,12 @@
 //! The result of a hunt. Its text fits one screen, and its page has the tables.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::PathBuf;
 
 use ordeal_checker::Verdict;
-use ordeal_review::findings::RECIPE;
 use ordeal_review::findings::known::Known;
+use ordeal_review::findings::{RECIPE, warning_without_faults};
 use ordeal_review::report::{clip, many, plain};
 use ordeal_store::exit::Exit;
 use ordeal_store::verdict::Gap;
@@ -110,6 +110,14 @@ impl Summary {
             .filter(|it| !it.is_undecided())
     }
 
+    /// The workloads that fail without faults. A known failure stops no workload, because the hunt could then pass
+    /// without having tested it.
+    pub(super) fn failing_workloads(&self) -> BTreeSet<String> {
+        let new = self.findings.iter().filter(|it| !it.known);
+        new.filter_map(|it| it.fails_without_faults.clone())
+            .collect()
+    }
+
     fn has_had_a_fault(&self) -> bool {
         self.has_swept || self.faults.values().any(|turns| *turns > 0)
     }
@@ -152,23 +160,37 @@ impl Summary {
     }
 
     fn write_finding(&self, f: &mut fmt::Formatter<'_>, at: usize) -> fmt::Result {
-        let (finding @ HuntFinding { id, title, .. }, place) = (&self.findings[at], &self.place);
+        let (finding @ HuntFinding { id, headline, .. }, place) = (&self.findings[at], &self.place);
         writeln!(
             f,
-            "{id} {title}{}",
+            "{id} {headline}{}",
             if finding.known { " (known)" } else { "" }
         )?;
+        if !finding.failure.is_specific() {
+            writeln!(
+                f,
+                "  reason:     {}",
+                clip(&finding.reason, REASON_BYTES_MAX)
+            )?;
+        }
+        if let Some(workload) = &finding.fails_without_faults {
+            writeln!(f, "  note:       {}", warning_without_faults(workload))?;
+        }
+        let shared = finding
+            .listed_with
+            .as_ref()
+            .map(|it| format!(", together with {it}"));
         writeln!(
             f,
-            "  reason:     {}",
-            clip(&finding.reason, REASON_BYTES_MAX)
+            "  found in:   {}{}",
+            many(finding.seen, "run"),
+            shared.unwrap_or_default()
         )?;
-        writeln!(f, "  found in:   {}", many(finding.seen, "run"))?;
         if let Some(build) = &finding.fixed_in {
             writeln!(f, "  fixed in:   {build}")?;
         }
         for it in self.findings.iter().filter(|it| it.symptom_of == Some(at)) {
-            writeln!(f, "  with it:    {} {}", it.id, it.title)?;
+            writeln!(f, "  with it:    {} {}", it.id, it.headline)?;
         }
         for anomaly in &finding.uncovered {
             writeln!(f, "  with it:    {anomaly}, which --known does not match")?;
@@ -211,7 +233,15 @@ impl Summary {
 
 fn write_smallest(f: &mut fmt::Formatter<'_>, smallest: &Shrunk) -> fmt::Result {
     writeln!(f, "  smallest:   {}", smallest.size)?;
-    for fault in smallest.faults.iter().take(FAULTS_SHOWN.0) {
+    // The last fault of each kind comes before any repetition.
+    let mut seen = BTreeSet::new();
+    let numbered = smallest.faults.iter().enumerate().rev();
+    let (mut shown, repetitions): (Vec<_>, Vec<_>) =
+        numbered.partition(|(at, fault)| seen.insert(smallest.kinds.get(*at).unwrap_or(fault)));
+    shown.extend(repetitions);
+    shown.truncate(FAULTS_SHOWN.0);
+    shown.sort_unstable();
+    for (_, fault) in shown {
         writeln!(f, "              {}", clip(&plain(fault), FAULTS_SHOWN.1))?;
     }
     if let more @ 1.. = smallest.faults.len().saturating_sub(FAULTS_SHOWN.0) {

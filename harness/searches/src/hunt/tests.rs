@@ -259,3 +259,70 @@ fn a_finding_is_called_fixed_unless_it_came_after_the_fix() {
         assert_eq!(summary.to_string().contains("fixed in:   1.2"), is_fixed);
     }
 }
+
+#[test]
+fn a_long_list_of_faults_keeps_one_of_each_kind() {
+    let mut summary = Hunted::new(&["!torn"]).summary(&[]);
+    let mut kinds = ["kill"; 13];
+    kinds[6] = "disk";
+    let faults: Vec<String> = kinds
+        .iter()
+        .zip(1..)
+        .map(|(kind, node)| format!("{kind}: n{node}"))
+        .collect();
+    let shrunk = json!({"run": "small", "size": "", "failed": 0, "repeated": 0, "faults": faults, "kinds": kinds});
+    summary.findings[0].smallest = serde_json::from_value(shrunk).unwrap();
+    assert_says(&summary, &["disk: n7", "kill: n13", "and 7 more"]);
+}
+
+#[test]
+fn a_workload_that_fails_without_faults_is_told_first_and_left_out_unless_that_is_known() {
+    let stages = ["basics", "scene:election", "episodes"].map(String::from);
+    for (known, is_left_out) in [(&[][..], true), (&["register"], false)] {
+        let search =
+            standard::search("raft-node", &[].into(), 1, &stages, &Place::default()).unwrap();
+        let mut hunter = Hunter::new(Place::default(), search, Options::default());
+        hunter.summary = Hunted::new(&["!torn", "register"]).summary(known);
+        assert_eq!(hunter.summary.findings[0].failure.property(), "register");
+        assert_says(&hunter.summary, &["check the client first"]);
+        let mut kinds = BTreeSet::new();
+        for stage in [Stage::Basics, Stage::Scenes, Stage::Episodes] {
+            let plan = hunter.draw(stage).unwrap().unwrap().plan;
+            assert!(plan.has_writers());
+            let stored = ordeal_playbook::parse(plan.loaded.source).unwrap();
+            kinds.extend(stored.playbook.workloads.iter().map(|it| it.kind.name()));
+        }
+        assert_eq!(kinds.contains("register"), !is_left_out);
+        assert_eq!(
+            hunter
+                .summary
+                .to_string()
+                .contains("dropped: the workload register"),
+            is_left_out
+        );
+    }
+}
+
+#[test]
+fn a_plan_with_only_a_failing_workload_gets_another_or_keeps_it() {
+    let plan = Plan::read("standard".as_ref(), &[].into(), Some(1)).unwrap();
+    let search = Search::of_playbooks(vec![plan.clone()], Vec::new());
+    let mut hunter = Hunter::new(Place::default(), search, Options::default());
+    hunter.summary = Hunted::new(&["register"]).summary(&[]);
+    let loads: Vec<_> =
+        ordeal_yaml::parse("[{kind: register}, {kind: watch}, {kind: set}]").unwrap();
+    for (spare, expected) in [(&loads[..], "set"), (&loads[..2], "register")] {
+        let mut plan = plan.clone();
+        plan.loaded.playbook.workloads = loads[..1].to_vec();
+        hunter
+            .leave_out_failing_workloads(&mut plan, spare)
+            .unwrap();
+        let kinds = plan
+            .loaded
+            .playbook
+            .workloads
+            .iter()
+            .map(|it| it.kind.name());
+        assert_eq!(kinds.collect::<Vec<_>>(), [expected]);
+    }
+}

@@ -45,6 +45,9 @@ pub struct Shrunk {
     /// What the faults of that run did, in their order.
     #[serde(default)]
     pub faults: Vec<String>,
+    /// The kind of each of them.
+    #[serde(default)]
+    pub(crate) kinds: Vec<String>,
     /// True if smaller plans were left untried.
     #[serde(default)]
     pub(crate) is_unfinished: bool,
@@ -134,6 +137,7 @@ pub fn shrink(
             .iter()
             .map(|it| format!("{}: {}", it.kind, it.description()))
             .collect(),
+        kinds: struck.iter().map(|it| it.kind.clone()).collect(),
         is_unfinished: search.is_unfinished,
         has_recipe: true,
     };
