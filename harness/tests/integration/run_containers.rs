@@ -70,7 +70,8 @@ fn containers_are_hosts_like_any_other() {
     );
     assert!(!checked.contains("c: capabilities"), "{checked}");
     let output = run("run partition.yaml --on compose.yaml");
-    assert_contains(&output.exits(1).text(), &["no errors"]);
+    output.exits(1);
+    assert_contains(&run("report --full").exits(0).text(), &["no errors"]);
     let rules = podman
         .run(Command::new("podman").args(["exec", "db_a_1", "/sbin/iptables", "-S"]))
         .stdout;

@@ -37,10 +37,7 @@ fn a_hunt_finds_a_broken_invariant_and_resumes() {
         .ordeal("hunt --for 0s --known vote-lost")
         .arg(&playbook)
         .exits(0);
-    assert_contains(
-        &known.stdout,
-        &["vote-lost in invariants, after kill (known)"],
-    );
+    assert_contains(&known.stdout, &["Vote lost after a kill (known)"]);
     let retest = lab
         .ordeal("findings retest --json")
         .arg(finding["id"].as_str().unwrap())

@@ -57,7 +57,8 @@ expect: {assertions: {required: all}}
     let text = lab.run(playbook).arg("--stop-on-violation").exits(1).stdout;
     let failure =
         "always \"the bytes in use are counted right\" at /var/lib/ordeal/bin/journal-store.py:";
-    assert_contains(&text, &[failure, "was false in n1 at", "Reported by n1"]);
+    assert_contains(&text, &[failure, "was false in n1 at"]);
+    assert_contains(&lab.latest("summary.md"), &["Reported by n1"]);
     let results = lab.results();
     let failed = &results["assertions"][0];
     // The first process of the server reported that it was true.

@@ -98,8 +98,12 @@ fn a_server_that_keeps_exiting_or_panics_once_is_invalid() {
     let shown = run(&lab, PLAYBOOK, "exits").exits(1).stdout;
     assert_contains(
         &shown,
-        &["n1 keeps exiting", "log: the journal has an unknown record"],
+        &[
+            "n1 does not start",
+            "log: the journal has an unknown record",
+        ],
     );
+    assert_contains(&lab.latest("summary.md"), &["n1 keeps exiting"]);
     run(
         &lab,
         &PLAYBOOK.replace("kill: n1", "power-cut: {on: n1}"),

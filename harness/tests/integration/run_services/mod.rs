@@ -170,12 +170,10 @@ fn a_job_that_is_done_twice_and_a_missing_sync_are_caught() {
     let replayed = engine.run(&mut ordeal("replay")).exits(1);
     assert_contains(
         &replayed.text(),
-        &[
-            "lost",
-            "with SYNC=no",
-            "recorded run in services.store.ports\n",
-        ],
+        &["lost", "recorded run in services.store.ports\n"],
     );
+    let report = engine.run(&mut ordeal("report --full")).exits(0);
+    assert_contains(&report.stdout, &["with SYNC=no"]);
     let issue = engine.run(&mut ordeal("report --upstream")).exits(0).stdout;
     assert_contains(
         &issue,

@@ -24,10 +24,7 @@ fn two_panics_are_two_findings_that_become_known_fixed_and_back() {
         .exits(1);
     assert_contains(
         &hunt.stdout,
-        &[
-            "crashes: page N is torn (known)",
-            "crashes: segment N is missing\n",
-        ],
+        &["Node crashes: page ", " is torn (known)", " is missing\n"],
     );
     let field = |name: &str, code| {
         let all = site.ordeal("findings --check --json").exits(code).json();
@@ -105,7 +102,7 @@ fn a_panic_in_a_container_is_a_finding_with_its_title() {
     site.ordeal("run test.yaml").exits(1);
     assert_contains(
         &site.ordeal("findings").exits(0).stdout,
-        &["crashes: segment N is missing"],
+        &["Node crashes: segment ", " is missing"],
     );
 }
 
@@ -165,7 +162,7 @@ fn a_playbook_names_a_scene_and_its_failure_gets_data_a_story_and_a_recipe() {
     site.folder().write("test.yaml", [head, faults].concat());
     assert_contains(
         &site.ordeal("run test.yaml").exits(1).stdout,
-        &["Ordeal killed n1, n2", "page N is torn"],
+        &["Ordeal killed n1, n2", " is torn"],
     );
     assert_contains(
         &site

@@ -122,7 +122,10 @@ impl<'a> Way<'a> {
                 .exits(0)
                 .stdout
         };
-        let (text, page) = (report(""), PathBuf::from(report("--format html").trim()));
+        let (text, page) = (
+            report("--full"),
+            PathBuf::from(report("--format html").trim()),
+        );
         assert_contains(
             &text,
             &[
@@ -151,11 +154,11 @@ impl<'a> Way<'a> {
         let mut left: BTreeSet<&str> = chosen.iter().copied().chain(["recheck"]).collect();
         for command in &self.advice {
             let verb = command.split(' ').nth(1).unwrap();
-            left.remove(verb);
+            let is_first = left.remove(verb);
             if ["run", "replay", "shrink", "explain"].contains(&verb) {
                 let selector = self.site.selector();
                 assert_contains(command, &["--on ", selector.trim_end_matches(".yaml")]);
-                if !chosen.contains(&verb) {
+                if !chosen.contains(&verb) || (verb == "shrink" && !is_first) {
                     continue;
                 }
             }
@@ -234,7 +237,7 @@ impl<'a> Way<'a> {
             stream.read_to_string(&mut page).unwrap();
             page
         };
-        let [list, page] = ["", &link].map(get);
+        let [list, page] = ["?verdict=invalid", &link].map(get);
         let searches = Regex::new(r"hunt-\w+\.html|sweep-[\w-]+(/|&#x2f;)report\.html").unwrap();
         let search = searches
             .find(&list)
