@@ -1,6 +1,7 @@
 //! Rules of architecture and style, checked for the whole workspace.
 
 mod imports;
+mod own_sentences;
 mod typed_playbooks;
 
 use std::path::{Path, PathBuf};
