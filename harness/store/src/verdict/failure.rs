@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::{CRASHES, Incident, Property, PropertyKind, RECOVERY, Results, ServerError};
 
 const CAUSAL: &str = "causal";
+const STALE_READ: &str = "stale-read";
 
 /// A violated property, and how it was violated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,6 +22,10 @@ pub struct Failure {
     anomaly: Option<String>,
     /// The consistency levels that do not hold.
     broken: BTreeSet<String>,
+    /// True if it breaks causal consistency, but begins with a stale read. A run that ends at its first stale read
+    /// repeats it, although that run may not get so far.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_stale_read: bool,
     /// For a crash or a failed recovery: see [`Incident`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     behaviour: Option<String>,
@@ -62,6 +67,7 @@ impl Failure {
             property: property.name.clone(),
             anomaly: None,
             broken: BTreeSet::new(),
+            is_stale_read: false,
             behaviour: Some(incident.behaviour),
             error: incident.error,
             is_own_error: incident.is_own_error,
@@ -93,15 +99,22 @@ impl Failure {
     }
 
     /// In a history, the later anomalies are usually symptoms of the first.
-    fn of_property(
-        Property {
+    fn of_property(property: &Property) -> Vec<Failure> {
+        let Property {
             name, kind, report, ..
-        }: &Property,
-    ) -> Vec<Failure> {
+        } = property;
+        let broken = broken_levels(report);
+        let is_stale_read = broken.contains(CAUSAL)
+            && report.anomalies.is_empty()
+            && property
+                .violations()
+                .first()
+                .is_some_and(|it| it.id == STALE_READ);
         let first = Failure {
             property: name.clone(),
             anomaly: report.anomalies.first().map(|worst| worst.name.clone()),
-            broken: broken_levels(report),
+            broken,
+            is_stale_read,
             behaviour: None,
             error: None,
             is_own_error: false,
@@ -308,7 +321,7 @@ impl Failure {
             && property.name == self.property
             && self.anomaly.as_ref().is_none_or(has)
             && (self.behaviour.is_none() || self.incident(property).is_some())
-            && broken_levels(&property.report).is_superset(&self.broken)
+            && (self.is_stale_read || broken_levels(&property.report).is_superset(&self.broken))
     }
 
     /// The time from the start of a run until its history proved the failure.
@@ -383,6 +396,39 @@ mod tests {
             }
         }
         txn
+    }
+
+    #[test]
+    fn a_run_that_ends_at_its_first_stale_read_repeats_one_that_went_on() {
+        let run = |ops: &[(u32, &str, u32)]| {
+            let mut history = History::new();
+            for &(process, f, value) in ops {
+                let argument = if f == "read" {
+                    Value::Null
+                } else {
+                    json!(value)
+                };
+                history.push(&Op::new(process, Type::Invoke, f, argument));
+                history.push(&Op::new(process, Type::Ok, f, json!(value)));
+            }
+            let report = check(&history, &Options::new(models::register::MODEL));
+            let property = Property::from_report("register", report);
+            Results::unfinished(false).with_properties(vec![property])
+        };
+        let ops = [
+            (0, "write", 1),
+            (0, "write", 2),
+            (1, "read", 1),
+            (1, "read", 2),
+            (1, "read", 1),
+            (1, "read", 2),
+        ];
+        let failure = Failure::of(&run(&ops)).expect("invalid");
+        assert!(
+            failure.to_string().ends_with("(not even causal)"),
+            "{failure}"
+        );
+        assert!(failure.is_in(&run(&ops[..3])) && !failure.is_in(&run(&ops[..2])));
     }
 
     #[test]
