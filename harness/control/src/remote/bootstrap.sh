@@ -4,6 +4,14 @@
 umask 022
 [ "$("$1" build installed 2>/dev/null </dev/null)" != "$2" ] || exec "$1" agent
 
+fail() { # PROBLEM REMEDY
+    if [ -e /run/fapolicyd.pid ]; then
+        set -- "$1" 'fapolicyd runs there, and by default only allows programs from packages; stop it on hosts for tests'
+    fi
+    printf '%s; %s\n' "$1" "$2" >&2
+    exit 1
+}
+
 processor=$(uname -m) file=
 trap 'rm -f -- "$file"' EXIT
 trap 'exit 1' HUP PIPE TERM
@@ -18,12 +26,10 @@ for folder in /dev/shm /tmp /opt /run /var/tmp; do
         if [ "$(wc -c <"$file")" -eq "$bytes" ]; then
             build=$("$file" build 2>&1 </dev/null)
             [ "$build" != "$2" ] || exec "$file" agent "$file"
-            printf 'ordeal-injector does not run there, or is not from the same build as ordeal (%.200s); %s\n' "${build:-no output}" \
-                'install all programs of one build next to ordeal' >&2
-            exit 1
+            fail "$(printf 'ordeal-injector does not run there, or is not from the same build as ordeal (%.200s)' "${build:-no output}")" \
+                'install all programs of one build next to ordeal'
         fi
     fi
     rm -f -- "$file"
 done
-echo "no program can be stored and run in /dev/shm, /tmp, /opt, /run or /var/tmp; free some space, or mount one without noexec" >&2
-exit 1
+fail 'no program can be stored and run in /dev/shm, /tmp, /opt, /run or /var/tmp' 'free some space, or mount one without noexec'
