@@ -53,6 +53,7 @@ promises:
   # The example neither syncs its snapshots nor checks that they were written.
   except: [power-cut, disk]
   workloads: [register]
+  available_within: 30s
   with: {snapshot_seconds: 2, segment_bytes: 4096}
   settings: {snapshot_seconds: {from: 1, to: 10}, segment_bytes: {from: 1024, to: 65536}}
   situations:

@@ -83,6 +83,7 @@ chores:
   backup: [{address: "http://{{ node.address }}:{{ port }}", path: "/v1/snapshot?stale"}]
 
 promises:
+  available_within: 30s
   with: {snapshot_entries: 100}
   settings: {snapshot_entries: {from: 20, to: 2000}}
 

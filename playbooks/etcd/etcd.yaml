@@ -228,6 +228,7 @@ promises:
   documented: https://etcd.io/docs/v3.5/learning/api_guarantees/
   with: {snapshot_count: 100}   # so that short runs have snapshots
   nodes: [1, 3, 5]
+  available_within: 15s
   settings:
     snapshot_count: {from: 5, to: 300}
     catchup_entries: {from: 1, to: 5000}

@@ -80,6 +80,7 @@ chores:
 
 # A known failure of 1.1.2: after a pause, a term goes back, as in https://github.com/hashicorp/raft/issues/695
 promises:
+  available_within: 30s
   with: {snapshot_entries: 100}
   settings: {snapshot_entries: {from: 20, to: 2000}}
 

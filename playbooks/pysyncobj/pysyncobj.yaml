@@ -39,7 +39,7 @@ raft:
   answers: {id: item.id, term: item.term, leader: item.leader, commit: item.commit}
 
 # Its journal is mapped into memory, and not synced.
-promises: {nodes: [3], except: [power-cut, disk], settings: {snapshot_entries: {from: 50, to: 5000}}}
+promises: {nodes: [3], available_within: 30s, except: [power-cut, disk], settings: {snapshot_entries: {from: 50, to: 5000}}}
 
 client:
   http: {address: "http://{{ node.address }}:{{ port }}"}

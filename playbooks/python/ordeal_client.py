@@ -60,6 +60,7 @@ class Client:
     """A connection to one node. If it cannot be created, the outcome is `fail`, because nothing was sent."""
 
     errors = OSError              # exceptions of the database's library, also as a tuple
+    answered_by = None            # after a redirect, a method sets this to the name, id or address of that node
 
     def __init__(self, node):
         """`node` has a `name`, an `id` and an `address`."""
@@ -159,6 +160,8 @@ def converse(make, errors, requests, answers):
     for line in requests:
         op = json.loads(line)
         client, answer = execute(make, errors, client, op)
+        if getattr(client, "answered_by", None) is not None:
+            answer["node"], client.answered_by = client.answered_by, None
         answers.write(json.dumps(answer) + "\n")
         answers.flush()
     if client is not None:

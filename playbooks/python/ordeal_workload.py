@@ -38,7 +38,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-__all__ = ["Client", "Finding", "Op", "Operation", "Undecided", "Workload", "serve"]
+__all__ = ["Client", "Fault", "Finding", "Op", "Operation", "Undecided", "Workload", "serve"]
 
 
 @dataclass(frozen=True)
@@ -110,6 +110,19 @@ class Finding:
     at_the_end: bool = False
 
 
+@dataclass(frozen=True)
+class Fault:
+    """A fault of the run, such as the `kind` "kill" on the `nodes` ["n1"]. In a partition, `cut` has for each node
+    those whose packets it drops. The times are those of the operations; `end_ns` is None if it was never healed."""
+
+    kind: str
+    nodes: Sequence[str]
+    cut: Mapping[str, Sequence[str]]
+    description: str
+    start_ns: int
+    end_ns: int | None
+
+
 class Undecided(Exception):
     """A check raises this if the history is not enough to call it valid."""
 
@@ -156,6 +169,7 @@ class Workload:
     model: str | None = None  # a built-in model that checks the operations
     spans_keys = False  # all keys are one object, and `step` gets `op.key`
     by_process = False  # `step` gets `op.process`
+    needs_faults = False  # `check` gets `self.faults`, a list of `Fault`
     files: Sequence[str] = ()  # data files below this folder; imported modules are found anyway
     timeout: float = 30  # seconds for each answer
 
@@ -307,6 +321,7 @@ class _Server:
             "initial": json.loads(_encode_state(workload.initial)),
             "spans_keys": workload.spans_keys,
             "by_process": workload.by_process,
+            "needs_faults": workload.needs_faults,
             "options": list(workload.options),
             "files": [*map(os.path.normpath, workload.files), *_imported_files()],
             "timeout_ms": round(workload.timeout * 1000),
@@ -344,7 +359,9 @@ class _Server:
         self.ops.extend(map(_op, request["operations"]))
         return "null"
 
-    def check(self, _: dict[str, Any]) -> str:
+    def check(self, request: dict[str, Any]) -> str:
+        if "faults" in request:
+            self.workload.faults = [Fault(**fields) for fields in request["faults"]]
         ops, self.ops = self.ops, []
         findings, unknown = [], None
         try:

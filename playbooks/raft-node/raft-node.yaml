@@ -71,8 +71,16 @@ ready:
 
 leader:
   http: {path: /status}
-  # One leader for each group, unless a group is chosen.
-  answer: json.groups | map(attribute="leader") if group is none else json.groups[group].leader
+  answer: json.groups[group or 0].leader
+
+groups:                       # in the place of `leader`; every group is on all voters
+  when: groups > 1 and group is none
+  http: {path: /status}
+  list: json.groups
+  name: item.id
+  leader: item.leader
+  slot: (key | crc32c) % groups
+  slots: "[item.id]"
 
 state:                        # compared after a run
   http: {path: /state-hash}

@@ -55,6 +55,8 @@ members:
   remove: {method: POST, path: "/members/remove/{{ target.id }}"}
   transfer: {method: POST, path: "/members/transfer/{{ target.id }}"}
 
+promises: {available_within: 30s}
+
 client:
   http: {address: "http://{{ node.address }}:{{ port }}"}
   timeout: 1s

@@ -62,6 +62,7 @@ members:
   remove: {method: POST, path: "/remove/{{ target.peer_address }}:{{ peer_port }}"}
 
 promises:
+  available_within: 30s
   with: {snapshot_seconds: 2}
   settings: {snapshot_seconds: {from: 1, to: 10}}
   situations:

@@ -11,7 +11,7 @@ use crate::Attempt;
 pub enum NemesisError {
     #[error("unknown node {name}, expected one of {nodes}")]
     UnknownNode { name: String, nodes: String },
-    #[error("the system has no leader")]
+    #[error("no node reported a leader")]
     NoLeader,
     /// Carries the target that matched no node.
     #[error("no node is available for `{0}`: it matches none, or other faults have stopped them")]

@@ -3,7 +3,8 @@
 use ordeal_injector::agent::faults::Ability;
 use ordeal_system::System;
 use ordeal_system::injector::Layer;
-use rand::Rng;
+use ordeal_yaml::units::{Jittered, Size};
+use rand::{Rng, RngExt};
 use serde::Serialize;
 
 use super::{NemesisError, Plan, Target, View};
@@ -118,6 +119,16 @@ impl Properties {
     }
 }
 
+/// Replaces a range by a random value. A fixed size takes no random number, so that a seed keeps its other choices.
+pub(super) fn draw<'a, T: Size + 'a>(
+    sizes: impl IntoIterator<Item = &'a mut Jittered<T>>,
+    rng: &mut dyn Rng,
+) {
+    for size in sizes.into_iter().filter(|it| !it.is_fixed()) {
+        *size = size.at(rng.random_range(-1.0..=1.0)).into();
+    }
+}
+
 /// A kind of fault with its options.
 pub(super) trait FaultKind: Sync {
     /// Chooses the nodes and the actions on them.
@@ -125,6 +136,9 @@ pub(super) trait FaultKind: Sync {
     /// All random choices are made here, and stored in the fault, so that planning it again gives
     /// the same actions on the same nodes.
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError>;
+
+    /// Replaces each range among its options by a random value, with [`draw`].
+    fn draw_sizes(&mut self, _: &mut dyn Rng) {}
 
     /// The strain, if the options decide it.
     fn strain(&self) -> Option<Strain> {

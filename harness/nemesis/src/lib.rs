@@ -43,7 +43,7 @@ use ordeal_control::journal::{Entry, Journal};
 use ordeal_control::{Control, Session, names};
 use ordeal_injector::agent::facts::SurveySockets;
 use ordeal_injector::agent::faults::Counters;
-use ordeal_system::{Members, System};
+use ordeal_system::{Group, Members, System};
 use parking_lot::Mutex;
 use rand::Rng;
 use rand::seq::IndexedRandom;
@@ -54,7 +54,7 @@ use tracing::warn;
 use agent::{Agent, Boots, Watchdogs};
 pub use error::NemesisError;
 pub use faults::{Damage, Disk, Fault, Names, PowerCut, Shape, Strict};
-use kind::FaultKind;
+use kind::{FaultKind, draw};
 pub use kind::{Outage, Properties, Strain};
 pub use network::network_trials;
 use network::{Network, netem};
@@ -254,14 +254,16 @@ impl Nemesis {
         fault: &Fault,
         rng: &mut impl Rng,
     ) -> Result<Installed, NemesisError> {
-        self.install_at(fault, None, rng).await
+        self.install_at(fault, None, None, rng).await
     }
 
-    /// Like [`install`](Self::install), with the node that the target `there` stands for.
+    /// Like [`install`](Self::install), with the node that the target `there` stands for, and the group within which
+    /// targets are chosen.
     pub async fn install_at(
         &self,
         fault: &Fault,
         there: Option<String>,
+        group: Option<&Group>,
         rng: &mut impl Rng,
     ) -> Result<Installed, NemesisError> {
         self.check_contained(fault)?;
@@ -272,7 +274,9 @@ impl Nemesis {
         let is_plain = |it: &Target| matches!(it, Target::There | Target::All);
         let is_aimed = kind.targets_there() && kind.targets().into_iter().all(is_plain);
         let needs_members = kind.needs_members() || (self.members_change && !is_aimed);
-        let mut view = self.view(kind.needs_leader(), needs_members, rng).await;
+        let mut view = self
+            .view(group, kind.needs_leader(), needs_members, rng)
+            .await;
         view.there = there;
         let role = kind.target().and_then(Target::role);
         let role = role.filter(|_| fault.properties().acts_on_role);
@@ -282,6 +286,7 @@ impl Nemesis {
             }
         }
         let mut settled = fault.clone();
+        settled.as_kind_mut().draw_sizes(rng);
         let mut plan = settled.as_kind_mut().plan(&view, rng)?;
         if let Some(role) = role {
             plan.description = format!("{role} on {}", plan.description);
@@ -454,7 +459,13 @@ impl Nemesis {
     }
 
     /// Observes the cluster. Asking for the leader and the members is slow, so it is optional.
-    async fn view(&self, needs_leader: bool, needs_members: bool, rng: &mut impl Rng) -> View {
+    async fn view(
+        &self,
+        group: Option<&Group>,
+        needs_leader: bool,
+        needs_members: bool,
+        rng: &mut impl Rng,
+    ) -> View {
         let mut view = View {
             system: self.system.clone(),
             ..View::default()
@@ -486,7 +497,9 @@ impl Nemesis {
         if let Some(members) = self.members.as_ref().filter(|_| needs_members) {
             view.members = members.configuration().await;
         }
-        if needs_leader {
+        if let Some(group) = group {
+            view.narrow(group);
+        } else if needs_leader {
             view.leaders = self.await_leaders().await;
             view.leader = view.leaders.choose(rng).cloned();
         }

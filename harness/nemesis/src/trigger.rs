@@ -14,10 +14,13 @@ impl Nemesis {
     pub async fn choose(
         &self,
         target: &Target,
+        group: Option<&ordeal_system::Group>,
         rng: &mut impl Rng,
     ) -> Result<Vec<String>, NemesisError> {
         let needs_members = self.members_change || *target.nodes() == Target::Learners;
-        let view = self.view(target.needs_leader(), needs_members, rng).await;
+        let view = self
+            .view(group, target.needs_leader(), needs_members, rng)
+            .await;
         target.choose(&view, rng)
     }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ordeal_system::{Configuration, Node, Services, System};
+use ordeal_system::{Configuration, Group, Node, Services, System};
 
 use super::NemesisError;
 
@@ -50,6 +50,13 @@ impl View {
         self.nodes.iter().filter(votes).collect()
     }
 
+    /// Makes the targets choose within one group.
+    pub(crate) fn narrow(&mut self, group: &Group) {
+        self.leader.clone_from(&group.leader);
+        self.leaders = Vec::from_iter(group.leader.clone());
+        self.candidates = Some(group.nodes.clone()).filter(|it| !it.is_empty());
+    }
+
     /// The view in which targets choose among the nodes of a role.
     pub(crate) fn among_role(&self, role: &str) -> Result<View, NemesisError> {
         let system = self
@@ -89,8 +96,9 @@ impl View {
             .is_some_and(System::starts_when_added);
         let members = self.members.as_ref().filter(|_| only_members_run);
         let names = nodes.iter().map(|node| node.name.clone());
-        let names = names
-            .filter(|it| self.nodes.contains(it) && members.is_none_or(|all| all.contains(it)));
+        let known = self.candidates.as_ref().unwrap_or(&self.nodes);
+        let names =
+            names.filter(|it| known.contains(it) && members.is_none_or(|all| all.contains(it)));
         View {
             candidates: Some(names.collect()),
             ..self.clone()

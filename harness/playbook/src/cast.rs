@@ -3,13 +3,21 @@
 
 use std::collections::BTreeMap;
 
+use ordeal_nemesis::{Fault, Shape};
+use ordeal_system::{Group, GroupRef, Layout};
 use serde_json::{Value, json};
 
 use super::entry::FaultEntry;
 
-/// The nodes of each part.
 #[derive(Debug, Clone)]
-pub struct Cast(pub BTreeMap<String, Vec<String>>);
+pub struct Cast {
+    /// The nodes of each part.
+    pub parts: BTreeMap<String, Vec<String>>,
+    /// The name of the group that has the parts, if the system has several.
+    pub group: Option<String>,
+    /// The nodes of other groups. They have no part, and join the last side of a partition.
+    outsiders: Vec<String>,
+}
 
 impl Cast {
     pub const PARTS: [&str; 5] = [
@@ -41,7 +49,25 @@ impl Cast {
             Vec::from_iter(rest.clone().find(|it| !voters.contains(it)).cloned()),
         ]);
         // A host can have such a name.
-        Cast(parts.filter(|(part, _)| !nodes.contains(part)).collect())
+        Cast {
+            parts: parts.filter(|(part, _)| !nodes.contains(part)).collect(),
+            group: None,
+            outsiders: Vec::new(),
+        }
+    }
+
+    /// The parts within one of several groups. The follower leads no other group, if there is such a node.
+    pub fn within(group: &Group, layout: &Layout, nodes: &[String], voters: &[String]) -> Cast {
+        let (own, outsiders): (Vec<String>, _) =
+            nodes.iter().cloned().partition(|it| group.has_node(it));
+        let mut voters = if group.nodes.is_empty() { voters } else { &own }.to_vec();
+        let leaders = layout.leaders();
+        voters.sort_by_key(|it| (Some(it) != group.leader.as_ref(), leaders.contains(it)));
+        Cast {
+            group: Some(group.name.clone()),
+            outsiders,
+            ..Cast::new(&own, &voters, group.leader.as_ref())
+        }
     }
 
     pub fn is_needed_by(entry: &FaultEntry) -> bool {
@@ -56,7 +82,7 @@ impl Cast {
     /// The entry with nodes in place of parts. None if it is left without a node.
     pub fn fill(&self, entry: &FaultEntry) -> Option<FaultEntry> {
         // Without a node, a change of members would choose its own.
-        let is_vacant = |part: &&str| self.0.get(*part).is_some_and(Vec::is_empty);
+        let is_vacant = |part: &&str| self.parts.get(*part).is_some_and(Vec::is_empty);
         if Self::names_any(
             entry,
             &Self::PARTS[3..]
@@ -67,13 +93,31 @@ impl Cast {
         ) {
             return None;
         }
-        serde_json::from_value(self.expand(json!(entry)).pop()?).ok()
+        let mut filled: FaultEntry =
+            serde_json::from_value(self.expand(json!(entry)).pop()?).ok()?;
+        if !Self::is_needed_by(entry) {
+            return Some(filled);
+        }
+        if let Fault::Partition(partition) = &mut filled.fault
+            && partition.shape == Shape::Groups
+            && let Some(last) = partition.groups.last_mut()
+        {
+            last.extend(self.outsiders.iter().cloned());
+            if !self.outsiders.is_empty() && partition.groups.iter().any(Vec::is_empty) {
+                return None;
+            }
+        }
+        filled.when.group = filled
+            .when
+            .group
+            .or(self.group.clone().map(GroupRef::Named));
+        Some(filled)
     }
 
     fn expand(&self, value: Value) -> Vec<Value> {
         match value {
-            Value::String(part) if self.0.contains_key(&part) => {
-                self.0[&part].iter().map(|it| json!(it)).collect()
+            Value::String(part) if self.parts.contains_key(&part) => {
+                self.parts[&part].iter().map(|it| json!(it)).collect()
             }
             Value::Array(items) => vec![items.into_iter().flat_map(|it| self.expand(it)).collect()],
             Value::Object(keys) => vec![
@@ -89,6 +133,29 @@ impl Cast {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn in_a_sharded_system_the_parts_stay_within_one_group() {
+        let nodes = ["a", "b", "c", "d"].map(str::to_owned);
+        let mut group = Group::default();
+        group.name = "2".into();
+        group.leader = Some("d".into());
+        group.nodes = vec!["b".into(), "d".into()];
+        let cast = Cast::within(&group, &Layout::default(), &nodes, &nodes);
+        let fill = |entry| json!(cast.fill(&serde_json::from_value(entry).unwrap()));
+        let partition = |sides| json!({"partition": {"shape": "groups", "groups": sides}});
+        let filled = fill(partition(json!([
+            ["the-leader"],
+            ["the-follower", "the-rest"]
+        ])));
+        assert_eq!(
+            filled["partition"]["groups"],
+            json!([["d"], ["b", "a", "c"]])
+        );
+        assert_eq!(filled["group"], "2");
+        assert!(fill(partition(json!([["the-rest"], ["the-leader"]]))).is_null());
+        assert!(fill(json!({"kill": "the-rest"})).is_null());
+    }
 
     #[test]
     fn parts_become_the_names_of_their_nodes() {

@@ -174,7 +174,7 @@ impl Until {
     pub(super) fn check(&self, system: &System, operations: &[&str]) -> Result<(), String> {
         let name = &system.definition.name;
         match self {
-            Self::Leader | Self::NewLeader if system.definition.leader.is_none() => Err(format!(
+            Self::Leader | Self::NewLeader if !system.definition.has_leader() => Err(format!(
                 "the system `{name}` does not define how to find the leader; add `leader:` to its file"
             )),
             Self::Call(_) if system.definition.data.is_empty() => Err(format!(

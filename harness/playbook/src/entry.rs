@@ -13,6 +13,7 @@
 use std::fmt;
 
 use ordeal_nemesis::{Fault, Target};
+use ordeal_system::GroupRef;
 use ordeal_yaml::scalar;
 use ordeal_yaml::units::{JitteredSpan, Share, Span};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
@@ -64,6 +65,9 @@ pub struct When {
     /// The nodes on which an event of `after` or `until` counts. Defaults to all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub watch: Option<Target>,
+    /// In a sharded system: the group among whose nodes the targets are chosen, and that the conditions are about.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group: Option<GroupRef>,
     /// Give the fault a single turn, which begins at this moment and not with `time.during`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from: Option<Cue>,
@@ -133,7 +137,7 @@ fn or_one(schema: &mut Schema) {
 }
 
 impl When {
-    pub const KEYS: [&str; 13] = [
+    pub const KEYS: [&str; 14] = [
         "every",
         "at",
         "for",
@@ -142,6 +146,7 @@ impl When {
         "after",
         "until",
         "watch",
+        "group",
         "from",
         "within",
         "read_back",
@@ -217,6 +222,7 @@ impl When {
             "after" => self.after = Some(map.next_value()?),
             "until" => self.until = Some(map.next_value()?),
             "watch" => self.watch = Some(map.next_value()?),
+            "group" => self.group = Some(map.next_value()?),
             "from" => self.from = Some(map.next_value()?),
             "within" => self.within = Some(map.next_value()?),
             "read_back" => self.read_back = map.next_value()?,

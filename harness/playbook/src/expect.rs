@@ -123,6 +123,10 @@ pub struct Availability {
     /// The promise holds whenever this is true of the cluster, whichever faults are active.
     #[serde(default, rename = "while", skip_serializing_if = "Option::is_none")]
     pub during: Option<While>,
+    /// Delay the heal of a fault under which writes have stopped although a majority is connected, until they resume or
+    /// the promise is broken.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hold_faults: bool,
 }
 
 /// A state of the cluster in which it must take writes.
@@ -131,6 +135,8 @@ pub struct Availability {
 pub enum While {
     /// A majority of the voters run on working disks, and reach each other.
     Majority,
+    /// All nodes do. This suits a system that does not fail over.
+    All,
 }
 
 /// Whether a run may have a kind of failure.

@@ -416,7 +416,10 @@ pub fn check_faults(
 ) -> Result<(), YamlError> {
     let (root, operations) = (Cursor::root(source), operations(playbook));
     for (index, entry) in playbook.faults.iter().enumerate() {
-        check_fault(entry, &operations, system, &root.join("faults").join(index))?;
+        let at = root.join("faults").join(index);
+        check_fault(entry, &operations, system, &at)?;
+        let checked = entry.when.group.iter().try_for_each(|it| it.check(system));
+        at.join("group").check(checked)?;
     }
     let kinds = playbook.faults.iter().map(|entry| entry.fault.kind());
     let kinds: Vec<&str> = kinds.collect();

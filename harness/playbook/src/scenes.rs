@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ordeal_system::{Join, Scene, System};
 use ordeal_yaml::source::{Source, YamlError};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::Playbook;
 use super::cast::Cast;
@@ -90,10 +90,35 @@ pub fn standard_signs() -> BTreeMap<String, String> {
     Source { file, text }.parse().expect("valid situations")
 }
 
+/// In a sharded system, work such as a migration involves several groups, so each kind has a scene. A chore is struck at
+/// its steps. A group loses its leader during each promised fault of the system's own.
+fn of_chores(system: &System) -> impl Iterator<Item = (String, Scene)> {
+    let definition = &system.definition;
+    let chores = definition.chores.keys().map(|name| {
+        let chore = json!({"chore": {"name": name, "on": Cast::LEADER}, "steps": "start"});
+        (format!("chore-{name}"), json!([chore]))
+    });
+    let promised = definition.promises.faults.iter();
+    let names = promised.filter_map(|it| it["command"].as_str().or(it["command"]["name"].as_str()));
+    let faults = names.map(|name| {
+        let way = json!([
+            {"command": {"name": name, "on": Cast::LEADER}, "for": "12s"},
+            {"kill": Cast::LEADER, "at": "500ms", "until": "new-leader", "for": "10s", "steps": "start"},
+        ]);
+        (format!("election-during-{name}"), way)
+    });
+    let ways = chores.chain(faults).filter(|_| definition.is_sharded());
+    ways.map(|(name, way)| {
+        let scene = json!({"parts": [Cast::LEADER, Cast::FOLLOWER], "worth": 2, "ways": [way]});
+        (name, serde_json::from_value(scene).expect("a valid scene"))
+    })
+}
+
 /// The standard scenes and those of a system, by name.
 pub fn all(system: &System) -> Result<BTreeMap<String, (Scene, Vec<Way>)>, YamlError> {
     let (file, text) = ("scenes.yml".into(), include_str!("scenes.yml").into());
     let mut scenes: BTreeMap<String, Scene> = Source { file, text }.parse()?;
+    scenes.extend(of_chores(system));
     scenes.extend(system.definition.promises.scenes.clone());
     let has_learners = system
         .definition

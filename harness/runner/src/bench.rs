@@ -114,7 +114,7 @@ async fn measure(folder: &Path, options: &BenchOptions) -> Result<BenchFigures> 
     }
     if !options.no_check {
         let began = Instant::now();
-        let properties = judge::judge(folder, &plan.parts())?;
+        let properties = judge::judge(folder, &plan.parts(), &[])?;
         figures.check_seconds = Some(began.elapsed().as_secs_f64());
         figures.memory_check_bytes = Some(peak_memory()?);
         figures.verdict = properties.first().map(|property| property.verdict.name());

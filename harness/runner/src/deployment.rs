@@ -129,7 +129,7 @@ async fn test(
         BTreeMap::new(),
     );
     let running = async {
-        let booting = first_start::boot(deployed, &mut injection.turns, seen);
+        let booting = Box::pin(first_start::boot(deployed, &mut injection.turns, seen));
         let booted = context.ending.unless(booting).await.transpose();
         seen.has_been_ready = booted.context(NOT_DEPLOYED)? == Some(true);
         if !seen.has_been_ready {

@@ -81,9 +81,7 @@ pub(super) async fn boot(
             });
         }
     }
-    if problems.is_empty()
-        && system.definition.leader.is_some()
-        && probes.wait_leader().await.is_err()
+    if problems.is_empty() && system.definition.has_leader() && probes.wait_leader().await.is_err()
     {
         problems.push(Problem {
             description: format!(

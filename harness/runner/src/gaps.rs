@@ -7,7 +7,7 @@ use anyhow::Result;
 use ordeal_injector::agent::logs::LogDefect;
 use ordeal_playbook::{Availability, Cast, FaultEntry, Until};
 use ordeal_store::verdict::{Gap, GapKind};
-use ordeal_system::{Deployment, ProbeError, ProbeFailure};
+use ordeal_system::{Deployment, GroupRef, ProbeError, ProbeFailure};
 
 use super::plan::Plan;
 
@@ -40,8 +40,10 @@ fn dependant(plan: &Plan, path: &[String]) -> Option<String> {
         entry.when.conditions().any(|(_, until)| is_meant(until))
     };
     let needs = |entry: &&FaultEntry| match path[0].as_str() {
-        "leader" => {
-            entry.fault.needs_leader()
+        "groups" if path.len() > 1 => matches!(entry.when.group, Some(GroupRef::OfKey { .. })),
+        "leader" | "groups" => {
+            entry.when.group.is_some()
+                || entry.fault.needs_leader()
                 || entry
                     .when
                     .watch
@@ -58,7 +60,9 @@ fn dependant(plan: &Plan, path: &[String]) -> Option<String> {
         _ => false,
     };
     let entry = playbook.faults.iter().find(needs);
-    entry.map(|it| format!("the fault `{}`", it.fault.kind()))
+    let is_judged = path[0] == "groups" && playbook.expect.available.is_some();
+    let fault = entry.map(|it| format!("the fault `{}`", it.fault.kind()));
+    fault.or(is_judged.then(|| "`expect.available`".into()))
 }
 
 /// The longest period in which Ordeal did not run or could not reach a host, unless it is brief.

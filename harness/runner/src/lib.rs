@@ -250,7 +250,8 @@ async fn check(
         return observed;
     }
     context.progress.phase("check");
-    let judging = tokio::task::spawn_blocking(move || judge::judge(&path, &parts));
+    let faults = seen.faults.clone();
+    let judging = tokio::task::spawn_blocking(move || judge::judge(&path, &parts, &faults));
     let judged = judging.await.context("the check panicked");
     let mut properties = seen.collect(judged.flatten()).unwrap_or_default();
     seen.errors.extend(judge::failures(&properties));

@@ -7,11 +7,13 @@ use ordeal_checker::Verdict;
 use ordeal_playbook::Expect;
 use ordeal_store::record::Membership;
 use ordeal_store::verdict::{FaultRecord, Gap, GaugeSeries, Property, Resumed, Stall, excuses};
+use ordeal_system::Layout;
 
 use super::checks::{availability, crashes, recovery, stalls};
+use super::faults::effects;
 use super::monitors::contact::Contacts;
 use super::plan::Plan;
-use super::tally::Counts;
+use super::tally::{Access, Counts};
 use super::{assertions, commands};
 
 #[derive(Debug, Default)]
@@ -29,6 +31,8 @@ pub(super) struct Observations {
     pub(super) departed: Vec<String>,
     pub(super) gauges: GaugeSeries,
     pub(super) members: Vec<Membership>,
+    /// The groups from each time on.
+    pub(super) layouts: Vec<(u64, Layout)>,
     pub(super) contacts: Contacts,
     pub(super) stalls: Vec<Stall>,
     pub(super) crashes: crashes::Evidence,
@@ -54,6 +58,7 @@ impl Observations {
     /// Adds what is only known when the run is over: the excuses, the stalls, and the data that cannot be read.
     pub(super) fn settle(&mut self, plan: &Plan, counts: &Counts) {
         excuses::settle(&mut self.faults, &self.departed);
+        effects::record_failovers(&mut self.faults, &self.layouts);
         self.settle_progress(plan, counts);
         if let Some(observed) = &mut self.recovery {
             for unread in counts.readback.unread() {
@@ -76,8 +81,8 @@ impl Observations {
         for fault in self.faults.iter_mut().filter(|it| it.is_effective()) {
             let period = fault.start_ns..fault.end_ns.unwrap_or(u64::MAX);
             fault.resumed = Some(Resumed {
-                writes_ms: silences.writes.resumed_after_ms(&period),
-                reads_ms: silences.reads.resumed_after_ms(&period),
+                writes_ms: silences.resumed_after_ms(Access::Write, &period),
+                reads_ms: silences.resumed_after_ms(Access::Read, &period),
             });
         }
         let facts = stalls::Facts {
@@ -85,6 +90,8 @@ impl Observations {
             faults: &self.faults,
             exits: &self.crashes.exits,
             members: &self.members,
+            layouts: &self.layouts,
+            groups: &counts.groups,
             contacts: &self.contacts,
             silences,
         };

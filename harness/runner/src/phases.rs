@@ -8,7 +8,7 @@ use ordeal_checker::history::segments;
 use ordeal_control::operator_log::RunRegistration;
 use ordeal_playbook::{Cue, Time};
 use ordeal_store::record::{Phases, RunRecord};
-use ordeal_store::verdict::{DaemonExit, FaultRecord, GaugeSeries, Outcomes, Property};
+use ordeal_store::verdict::{DaemonExit, FaultRecord, Outcomes, Property};
 use ordeal_system::{Configuration, Node};
 
 use super::checks::crashes::{self, LogSearch};
@@ -144,8 +144,15 @@ async fn play(
             .conclude(&servers, healed_ns, context.progress)
             .await;
         seen.errors.append(&mut seen.commands.errors);
-        seen.replicas =
-            Some(replicas::compare(&deployed.probes, &servers, replicas::CATCH_UP_TIMEOUT).await);
+        seen.replicas = Some(
+            replicas::compare(
+                &context.plan.system,
+                &deployed.probes,
+                &servers,
+                replicas::CATCH_UP_TIMEOUT,
+            )
+            .await,
+        );
         seen.collect(setup::record_upgraded(context.plan, &deployed.probes, context.folder).await);
     }
     Ok(())
@@ -414,7 +421,7 @@ impl<'a> Membership<'a> {
 struct Load {
     working: Monitor<Clients>,
     commands: Repeating,
-    gauges: Monitor<GaugeSeries>,
+    gauges: Monitor<gauges::Polled>,
     contact: Monitor<contact::Contacts>,
     showing: Monitor<()>,
 }
@@ -437,7 +444,7 @@ impl Load {
         Ok(Load {
             working: Monitor::start(|stop| clients.run(Arc::clone(recording), pauses, stop)),
             commands: Repeating::start(context, recorder, deployed.assertions.as_ref())?,
-            gauges: gauges::start(context, &deployed.probes, recorder),
+            gauges: gauges::start(context, deployed, recorder),
             contact: contact::start(deployed, recorder, context.plan.has_writers()),
             showing: Monitor::until_stopped(context.progress.show_counts(
                 &deployed.tally,
@@ -458,7 +465,8 @@ impl Load {
         let clients = self.working.finish().await.context("a client panicked")?;
         self.showing.finish().await?;
         seen.contacts = self.contact.finish().await?;
-        seen.gauges = self.gauges.finish().await?;
+        let polled = self.gauges.finish().await?;
+        (seen.gauges, seen.layouts) = (polled.gauges, polled.layouts);
         Ok((clients, self.commands))
     }
 }
@@ -509,7 +517,7 @@ impl Watchers {
         );
         Ok(Watchers {
             _live_checks: live_checks,
-            invariants: invariants::start(plan, recorder, ending).await?,
+            invariants: invariants::start(plan, &deployed.probes, recorder, ending).await?,
             exits: Monitor::start(|stop| {
                 crashes::watch_exits(watched(), log(), stop, move |exit| {
                     awaited.notice(exit);

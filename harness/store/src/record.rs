@@ -265,10 +265,10 @@ pub struct NodeStatus {
     pub node: String,
     #[serde(default = "yes", skip_serializing_if = "Clone::clone")]
     pub answered: bool,
-    /// The leader that this node knows. With several groups, that of the first one.
+    /// The leader that this node knows. With several groups, that of the first one that it belongs to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<String>,
-    /// Set if the system has several groups.
+    /// Set if the node belongs to several groups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<Groups>,
     #[serde(default)]

@@ -186,15 +186,23 @@ impl System {
 
     /// The command that asks the first node for its Raft state.
     pub fn portable_raft(&self) -> Option<String> {
-        let (raft, node) = (self.definition.raft.as_ref()?, self.first_server());
-        self.curl(&raft.http, node, Some(&self.node_context(node)))
+        let raft = self.definition.raft.as_ref()?;
+        self.portable_query(raft.http.as_ref(), raft.command.as_deref())
     }
 
     fn portable_probe(&self, probe: &Probe) -> Option<String> {
+        self.portable_query(probe.http.as_ref(), probe.command.as_deref())
+    }
+
+    fn portable_query(
+        &self,
+        http: Option<&Request>,
+        command: Option<&[Argument]>,
+    ) -> Option<String> {
         let node = self.first_server();
-        let line = match &probe.http {
+        let line = match http {
             Some(request) => self.curl(request, node, Some(&self.node_context(node)))?,
-            None => self.portable_line(probe.command.as_ref()?, node),
+            None => self.portable_line(command?, node),
         };
         Some(line).filter(|it| !it.is_empty())
     }

@@ -67,3 +67,30 @@ fn a_backlog_is_served_newest_first_and_without_the_connections_that_have_timed_
     assert!(program.wait().expect("it ends with its input").success());
     assert_eq!(numbers, [1, 2, 3]);
 }
+
+#[test]
+fn a_client_names_the_node_that_has_answered_for_one_operation() {
+    let client = "
+import ordeal_client
+class Client(ordeal_client.Client):
+    def read(self, op):
+        if op['key']:
+            self.answered_by = op['key']
+ordeal_client.serve(Client)";
+    let mut program = Command::new("python3")
+        .args(["-B", "-c", client])
+        .env("PYTHONPATH", repository("playbooks/python"))
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .expect("Python");
+    for key in [r#""n2""#, "null"] {
+        let request = format!(r#"{{"workload": "kv", "f": "read", "node": null, "key": {key}}}"#);
+        writeln!(program.stdin.as_mut().expect("a pipe"), "{request}").expect("it runs");
+    }
+    let output = program.wait_with_output().expect("it ends").stdout;
+    let names_it = output
+        .lines()
+        .map(|it| it.expect("text").contains(r#""node": "n2""#));
+    assert_eq!(names_it.collect::<Vec<_>>(), [true, false]);
+}

@@ -152,7 +152,7 @@ fn a_role_that_changed_around_the_answer_is_uncertain() {
     let text = report(&folder, "text");
     assert_contains(
         &text,
-        &["n5 (role uncertain: leader before, follower after) returned 17"],
+        &["n5 (leader before it, follower after it) returned 17"],
     );
 }
 

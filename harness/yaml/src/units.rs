@@ -1,6 +1,7 @@
 //! Quantities with units: `1500ms`, `10s ± 5s`, `500/s`, `5%`, `2n`.
 
 use std::fmt;
+use std::ops::Deref;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -139,46 +140,176 @@ quantity!(
     {"const": 0}
 );
 
-/// A duration with uniform random jitter: `10s ± 5s`.
+/// A quantity with uniform random jitter: `10s ± 5s`. It dereferences to its mean.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct JitteredSpan {
-    pub mean: Span,
+pub struct Jittered<T> {
+    pub mean: T,
     /// The largest deviation from the mean.
-    pub jitter: Span,
+    pub jitter: T,
 }
 
-impl FromStr for JitteredSpan {
-    type Err = String;
+pub type JitteredSpan = Jittered<Span>;
 
-    fn from_str(text: &str) -> Result<JitteredSpan, String> {
-        let mut signs = ["±", "+/-", "+-"].into_iter();
-        let (mean, jitter) = match signs.find_map(|sign| text.split_once(sign)) {
-            Some((mean, jitter)) => (mean.parse::<Span>()?, jitter.parse::<Span>()?),
-            None => (text.parse::<Span>()?, Span::default()),
-        };
-        if jitter > mean {
-            return Err(format!("`{text}` has more jitter than its mean"));
-        }
-        Ok(JitteredSpan { mean, jitter })
+/// A quantity that can have jitter.
+pub trait Size:
+    Copy + Default + PartialOrd + FromStr<Err: fmt::Display> + fmt::Display + Serialize
+{
+    /// The name of its schema with jitter.
+    const NAME: &str;
+    /// Describes the valid values in error messages.
+    const EXPECTED: &str;
+    /// The regular expression of one value.
+    const PATTERN: &str;
+    /// The schema of a value that is written as a number.
+    fn number() -> Schema;
+    /// This value plus `factor` times another.
+    #[must_use]
+    fn plus(self, factor: f64, other: Self) -> Self;
+}
+
+impl Size for Span {
+    const NAME: &str = "JitteredSpan";
+    const EXPECTED: &str = "a duration, optionally with jitter, such as `10s` or `10s ± 5s`";
+    const PATTERN: &str = r"([0-9.]+\s*[a-z]+\s*)+|0";
+
+    fn number() -> Schema {
+        json_schema!({"const": 0})
+    }
+
+    fn plus(self, factor: f64, other: Span) -> Span {
+        let millis = 1e3 * (self.0.as_secs_f64() + factor * other.0.as_secs_f64());
+        Span::millis(millis.round() as u64)
     }
 }
 
-impl fmt::Display for JitteredSpan {
+impl Size for Share {
+    const NAME: &str = "JitteredShare";
+    const EXPECTED: &str = "a percentage or a fraction, such as `5%`, `0.05` or `5% ± 2%`";
+    const PATTERN: &str = r"[0-9.]+\s*%?";
+
+    fn number() -> Schema {
+        json_schema!({"type": "number"})
+    }
+
+    fn plus(self, factor: f64, other: Share) -> Share {
+        Share(self.0.plus(factor, other.0).min(1.0))
+    }
+}
+
+impl Size for f64 {
+    const NAME: &str = "JitteredNumber";
+    const EXPECTED: &str = "a number, such as `1.5` or `1.5 ± 0.2`";
+    const PATTERN: &str = "[0-9.]+";
+
+    fn number() -> Schema {
+        json_schema!({"type": "number"})
+    }
+
+    fn plus(self, factor: f64, other: f64) -> f64 {
+        (1e4 * (self + factor * other)).round() / 1e4
+    }
+}
+
+impl Size for u32 {
+    const NAME: &str = "JitteredCount";
+    const EXPECTED: &str = "a whole number, such as `64` or `64 ± 32`";
+    const PATTERN: &str = "[0-9]+";
+
+    fn number() -> Schema {
+        json_schema!({"type": "integer", "minimum": 0})
+    }
+
+    fn plus(self, factor: f64, other: u32) -> u32 {
+        f64::from(self).plus(factor, f64::from(other)).round() as u32
+    }
+}
+
+impl<T: Size> Jittered<T> {
+    pub fn is_fixed(&self) -> bool {
+        self.jitter == T::default()
+    }
+
+    /// The value at a position from -1, the least, to 1, the greatest.
+    pub fn at(&self, position: f64) -> T {
+        if self.is_fixed() {
+            return self.mean;
+        }
+        self.mean.plus(position, self.jitter)
+    }
+}
+
+impl<T: Default> From<T> for Jittered<T> {
+    fn from(mean: T) -> Self {
+        let jitter = T::default();
+        Jittered { mean, jitter }
+    }
+}
+
+impl<T> Deref for Jittered<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        &self.mean
+    }
+}
+
+impl<T: Size> FromStr for Jittered<T> {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let parse = |part: &str| part.trim().parse::<T>().map_err(|why| why.to_string());
+        let mut signs = ["±", "+/-", "+-"].into_iter();
+        let Some((mean, jitter)) = signs.find_map(|sign| text.split_once(sign)) else {
+            return parse(text).map(Jittered::from);
+        };
+        let (mean, jitter) = (parse(mean)?, parse(jitter)?);
+        if !(T::default()..=mean).contains(&jitter) {
+            return Err(format!("`{text}` has more jitter than its mean"));
+        }
+        Ok(Jittered { mean, jitter })
+    }
+}
+
+impl<T: Size> fmt::Display for Jittered<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.jitter == Span::default() {
+        if self.is_fixed() {
             return self.mean.fmt(f);
         }
         write!(f, "{} ± {}", self.mean, self.jitter)
     }
 }
 
-quantity!(
-    JitteredSpan,
-    "JitteredSpan",
-    "a duration, optionally with jitter, such as `10s` or `10s ± 5s`",
-    r"^\s*[0-9.]+\s*[a-z]+(\s*(±|\+/?-)\s*[0-9.]+\s*[a-z]+)?\s*$",
-    {"const": 0}
-);
+impl<'de, T: Size> Deserialize<'de> for Jittered<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(Text {
+            expected: T::EXPECTED,
+            parse: str::parse,
+        })
+    }
+}
+
+impl<T: Size> Serialize for Jittered<T> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if self.is_fixed() {
+            return self.mean.serialize(serializer);
+        }
+        serializer.collect_str(self)
+    }
+}
+
+impl<T: Size> JsonSchema for Jittered<T> {
+    fn schema_name() -> std::borrow::Cow<'static, str> {
+        T::NAME.into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        let pattern = format!(r"^\s*({0})\s*((±|\+/?-)\s*({0}))?\s*$", T::PATTERN);
+        json_schema!({
+            "anyOf": [{"type": "string", "pattern": pattern}, T::number()],
+            "description": T::EXPECTED,
+        })
+    }
+}
 
 /// Operations per second.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -212,7 +343,7 @@ quantity!(
 );
 
 /// A fraction from 0 to 1, written as `5%` or `0.05`.
-#[derive(Debug, Clone, Copy, PartialEq, PartialOrd)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, PartialOrd)]
 pub struct Share(pub f64);
 
 impl FromStr for Share {
@@ -333,6 +464,18 @@ mod tests {
         assert_eq!("10s +- 5s".parse(), Ok(span));
         assert_eq!("10s +/- 5s".parse(), Ok(span));
         assert!("1s ± 2s".parse::<JitteredSpan>().is_err());
+    }
+
+    #[test]
+    fn a_size_with_jitter_stays_within_its_range() {
+        let share: Jittered<Share> = "80% ± 30%".parse().unwrap();
+        assert_eq!(
+            [-1.0, 0.0, 1.0].map(|it| share.at(it)),
+            [0.5, 0.8, 1.0].map(Share)
+        );
+        let count: Jittered<u32> = "64 +- 32".parse().unwrap();
+        assert_eq!([-1.0, 0.5].map(|it| count.at(it)), [32, 80]);
+        assert!("1 ± -1".parse::<Jittered<f64>>().is_err());
     }
 
     #[test]

@@ -5,12 +5,12 @@
 
 use ordeal_system::gate::Effect;
 use ordeal_yaml::shorthand;
-use ordeal_yaml::units::{Share, Span};
+use ordeal_yaml::units::{Jittered, Share, Span};
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{FaultKind, NemesisError, Plan, Properties, Strain, Target, View};
+use crate::{FaultKind, NemesisError, Plan, Properties, Strain, Target, View, draw};
 
 pub(super) const PROPERTIES: Properties = Properties {
     needs_run: true,
@@ -36,10 +36,10 @@ pub struct Client {
     on: Target,
     /// For `delay`: how late requests arrive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    by: Option<Span>,
+    by: Option<Jittered<Span>>,
     /// For `lose-answers`: the share of the answers that is lost. Defaults to all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    share: Option<Share>,
+    share: Option<Jittered<Share>>,
     /// For `lose-answers`: the connection stays open, so that the client has to time out.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     silent: bool,
@@ -62,7 +62,9 @@ impl Client {
             return Err("`share` and `silent` are options of `lose-answers`".into());
         }
         match (self.action, self.by) {
-            (ClientAction::Delay, Some(by)) if !by.0.is_zero() && by.0 <= DELAY_MAX.0 => {
+            (ClientAction::Delay, Some(by))
+                if !by.at(-1.0).0.is_zero() && by.at(1.0) <= DELAY_MAX =>
+            {
                 Ok(Effect::Delay(by.0))
             }
             (ClientAction::Delay, _) => Err(format!(
@@ -105,6 +107,11 @@ impl FaultKind for Client {
 
     fn check_options(&self) -> Result<(), String> {
         self.effect().map(drop)
+    }
+
+    fn draw_sizes(&mut self, rng: &mut dyn Rng) {
+        draw(&mut self.by, rng);
+        draw(&mut self.share, rng);
     }
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {

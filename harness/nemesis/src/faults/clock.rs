@@ -9,12 +9,12 @@
 use ordeal_injector::ClockRule;
 use ordeal_injector::agent::faults::{Ability, HostFault};
 use ordeal_system::injector::Layer;
-use ordeal_yaml::units::Span;
+use ordeal_yaml::units::{Jittered, Span};
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, FaultKind, NemesisError, Plan, Properties, Strain, Target, View};
+use crate::{Action, FaultKind, NemesisError, Plan, Properties, Strain, Target, View, draw};
 
 pub(super) const PROPERTIES: Properties = Properties {
     escapes_containers: true,
@@ -34,16 +34,16 @@ pub struct Clock {
     on: Target,
     /// The size of the wall clock's jump.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    by: Option<Span>,
+    by: Option<Jittered<Span>>,
     /// Jump back instead of forward.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     back: bool,
     /// Switch between the wrong and the correct time at this interval.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    strobe: Option<Span>,
+    strobe: Option<Jittered<Span>>,
     /// The speed of the wall clock and the monotonic clock, from 0.01 to 100. A correct clock has 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    rate: Option<f64>,
+    rate: Option<Jittered<f64>>,
 }
 
 impl Clock {
@@ -77,11 +77,17 @@ impl FaultKind for Clock {
         }
         if self
             .rate
-            .is_some_and(|rate| !(0.01..=100.0).contains(&rate))
+            .is_some_and(|rate| !(0.01 <= rate.at(-1.0) && rate.at(1.0) <= 100.0))
         {
             return Err("expected a `rate` from 0.01 to 100; a correct clock has 1".into());
         }
         Ok(())
+    }
+
+    fn draw_sizes(&mut self, rng: &mut dyn Rng) {
+        draw(&mut self.by, rng);
+        draw(&mut self.strobe, rng);
+        draw(&mut self.rate, rng);
     }
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
@@ -90,7 +96,7 @@ impl FaultKind for Clock {
         let rule = ClockRule {
             jump_ms,
             strobe: self.strobe.map(|strobe| strobe.0),
-            rate: self.rate,
+            rate: self.rate.map(|rate| *rate),
         };
         Plan::on_each(self.on.resolve(view, rng)?, &self.describe(), |_| {
             Ok(Action::Agent(HostFault::Clock(rule)))

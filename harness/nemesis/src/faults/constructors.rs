@@ -37,7 +37,11 @@ impl Fault {
 
     pub fn delay(on: Target, by: Span) -> Fault {
         let jitter = Span::default();
-        Fault::Delay(Delay { on, by, jitter })
+        Fault::Delay(Delay {
+            on,
+            by: by.into(),
+            jitter,
+        })
     }
 
     pub fn hold_messages(from: Target) -> Fault {
@@ -53,7 +57,7 @@ impl Fault {
     pub fn stall_fsync(on: Target, by: Span) -> Fault {
         Fault::Disk(Disk {
             on,
-            stall_fsync: Some(by),
+            stall_fsync: Some(by.into()),
             ..Disk::default()
         })
     }

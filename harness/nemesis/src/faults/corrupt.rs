@@ -2,12 +2,12 @@
 //!
 //! Checksums are not corrected, so TCP discards such a packet and sends it again.
 
-use ordeal_yaml::units::Share;
+use ordeal_yaml::units::{Jittered, Share};
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{FaultKind, NemesisError, Plan, Properties, Target, View, netem};
+use crate::{FaultKind, NemesisError, Plan, Properties, Target, View, draw, netem};
 
 pub(super) const PROPERTIES: Properties = netem::PROPERTIES;
 
@@ -19,7 +19,7 @@ pub struct Corrupt {
     #[serde(default)]
     on: Target,
     /// The share of packets to corrupt.
-    share: Share,
+    share: Jittered<Share>,
 }
 
 impl FaultKind for Corrupt {
@@ -27,8 +27,12 @@ impl FaultKind for Corrupt {
         Some(&self.on)
     }
 
+    fn draw_sizes(&mut self, rng: &mut dyn Rng) {
+        draw([&mut self.share], rng);
+    }
+
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
-        let netem = format!("corrupt {}", netem::percent(self.share));
+        let netem = format!("corrupt {}", netem::percent(*self.share));
         let effect = format!("sending {} of packets with a wrong bit", self.share);
         netem::plan(&mut self.on, &netem, &effect, view, rng)
     }

@@ -12,12 +12,14 @@ use std::time::Duration;
 
 use ordeal_injector::agent::faults::{DamagedFiles, FileChoice, FileDamage, HostFault};
 use ordeal_system::System;
-use ordeal_yaml::units::Span;
+use ordeal_yaml::units::{Jittered, Span};
 use rand::{Rng, RngExt};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, FaultKind, NemesisError, Outage, Plan, Properties, Strain, Target, View};
+use crate::{
+    Action, FaultKind, NemesisError, Outage, Plan, Properties, Strain, Target, View, draw,
+};
 
 pub(super) const PROPERTIES: Properties = Properties {
     outage: Some(Outage::Down),
@@ -45,7 +47,7 @@ pub struct Damage {
     how: DamageKind,
     /// The number of bytes that `truncate` cuts off.
     #[serde(default = "default_bytes")]
-    bytes: u32,
+    bytes: Jittered<u32>,
     /// The age of the copies that `rollback` restores, at most 30s.
     #[serde(default = "default_age")]
     by: Span,
@@ -76,8 +78,8 @@ enum Which {
     Random,
 }
 
-fn default_bytes() -> u32 {
-    64
+fn default_bytes() -> Jittered<u32> {
+    64.into()
 }
 
 fn default_age() -> Span {
@@ -145,6 +147,10 @@ impl FaultKind for Damage {
         self.check_confined(&system.definition.data)
     }
 
+    fn draw_sizes(&mut self, rng: &mut dyn Rng) {
+        draw([&mut self.bytes], rng);
+    }
+
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
         self.check_confined(view.data())
             .map_err(NemesisError::BadOptions)?;
@@ -169,7 +175,7 @@ impl FaultKind for Damage {
             let position_per_mille = rng.random_range(0..1000_u32);
             let damage = match how {
                 DamageKind::Flip => FileDamage::Flip { position_per_mille },
-                _ => FileDamage::Truncate { bytes: self.bytes },
+                _ => FileDamage::Truncate { bytes: *self.bytes },
             };
             let choice = match self.which.unwrap_or(Which::Newest) {
                 Which::Newest => FileChoice::Newest,

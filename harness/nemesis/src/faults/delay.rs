@@ -1,11 +1,11 @@
 //! Delay: delays the packets that a node sends to the other nodes. See [`netem`].
 
-use ordeal_yaml::units::Span;
+use ordeal_yaml::units::{Jittered, Span};
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{FaultKind, NemesisError, Plan, Properties, Target, View, netem};
+use crate::{FaultKind, NemesisError, Plan, Properties, Target, View, draw, netem};
 
 pub(super) const PROPERTIES: Properties = netem::PROPERTIES;
 
@@ -20,7 +20,7 @@ pub struct Delay {
     #[serde(default)]
     pub(super) on: Target,
     /// The mean delay.
-    pub(super) by: Span,
+    pub(super) by: Jittered<Span>,
     /// The maximum random deviation from the mean. With jitter, packets may be reordered.
     #[serde(default)]
     pub(super) jitter: Span,
@@ -31,10 +31,14 @@ impl FaultKind for Delay {
         Some(&self.on)
     }
 
+    fn draw_sizes(&mut self, rng: &mut dyn Rng) {
+        draw([&mut self.by], rng);
+    }
+
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
         let netem = format!(
             "delay {} {}",
-            netem::span(self.by),
+            netem::span(*self.by),
             netem::span(self.jitter)
         );
         let effect = format!("sending packets {} ± {} late", self.by, self.jitter);

@@ -7,12 +7,12 @@ use std::num::NonZero;
 
 use ordeal_injector::{Call, DiskError, DiskRule, Pattern, Rule};
 use ordeal_system::injector::Layer;
-use ordeal_yaml::units::{Share, Span};
+use ordeal_yaml::units::{Jittered, Share, Span};
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, FaultKind, NemesisError, Plan, Properties, Strain, Target, View};
+use crate::{Action, FaultKind, NemesisError, Plan, Properties, Strain, Target, View, draw};
 
 pub(super) const PROPERTIES: Properties = Properties::new(Strain::Damage);
 
@@ -30,10 +30,10 @@ pub struct Disk {
     pub on: Target,
     /// The minimum duration of each fsync.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub stall_fsync: Option<Span>,
+    pub stall_fsync: Option<Jittered<Span>>,
     /// The minimum duration of each read, write and fsync.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub slow: Option<Span>,
+    pub slow: Option<Jittered<Span>>,
     /// The calls that fail.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fail: Option<Call>,
@@ -51,7 +51,7 @@ pub struct Disk {
     pub lie: bool,
     /// The share of reads that return a wrong bit. The files stay intact.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub flip: Option<Share>,
+    pub flip: Option<Jittered<Share>>,
     /// Only files whose path ends with this pattern are affected, such as `*.wal`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<String>,
@@ -111,6 +111,12 @@ impl FaultKind for Disk {
             return Err("expected one of slow, stall-fsync, fail, full, lie and flip".into());
         }
         Ok(())
+    }
+
+    fn draw_sizes(&mut self, rng: &mut dyn Rng) {
+        draw(&mut self.stall_fsync, rng);
+        draw(&mut self.slow, rng);
+        draw(&mut self.flip, rng);
     }
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {

@@ -1,11 +1,11 @@
 //! Duplicate: sends some packets from a node to the other nodes twice. See [`netem`].
 
-use ordeal_yaml::units::Share;
+use ordeal_yaml::units::{Jittered, Share};
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{FaultKind, NemesisError, Plan, Properties, Target, View, netem};
+use crate::{FaultKind, NemesisError, Plan, Properties, Target, View, draw, netem};
 
 pub(super) const PROPERTIES: Properties = netem::PROPERTIES;
 
@@ -17,7 +17,7 @@ pub struct Duplicate {
     #[serde(default)]
     on: Target,
     /// The share of packets to duplicate.
-    share: Share,
+    share: Jittered<Share>,
 }
 
 impl FaultKind for Duplicate {
@@ -25,8 +25,12 @@ impl FaultKind for Duplicate {
         Some(&self.on)
     }
 
+    fn draw_sizes(&mut self, rng: &mut dyn Rng) {
+        draw([&mut self.share], rng);
+    }
+
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
-        let netem = format!("duplicate {}", netem::percent(self.share));
+        let netem = format!("duplicate {}", netem::percent(*self.share));
         let effect = format!("sending {} of packets twice", self.share);
         netem::plan(&mut self.on, &netem, &effect, view, rng)
     }

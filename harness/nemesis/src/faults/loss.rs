@@ -2,12 +2,12 @@
 //!
 //! Uses the statistic match of iptables. Packets from the control host are never dropped.
 
-use ordeal_yaml::units::Share;
+use ordeal_yaml::units::{Jittered, Share};
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, FaultKind, NemesisError, Plan, Properties, Target, View};
+use crate::{Action, FaultKind, NemesisError, Plan, Properties, Target, View, draw};
 
 pub(super) const PROPERTIES: Properties = Properties::NETWORK;
 
@@ -19,12 +19,16 @@ pub struct Loss {
     #[serde(default)]
     on: Target,
     /// The share of packets to drop.
-    share: Share,
+    share: Jittered<Share>,
 }
 
 impl FaultKind for Loss {
     fn target(&self) -> Option<&Target> {
         Some(&self.on)
+    }
+
+    fn draw_sizes(&mut self, rng: &mut dyn Rng) {
+        draw([&mut self.share], rng);
     }
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {

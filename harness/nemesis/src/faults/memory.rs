@@ -4,11 +4,12 @@
 //! programs. In a lab, the memory is the machine's.
 
 use ordeal_injector::agent::faults::HostFault;
+use ordeal_yaml::units::Jittered;
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, FaultKind, NemesisError, Plan, Properties, Strain, Target, View};
+use crate::{Action, FaultKind, NemesisError, Plan, Properties, Strain, Target, View, draw};
 
 pub(super) const PROPERTIES: Properties = Properties::new(Strain::Shortage);
 
@@ -21,7 +22,7 @@ pub struct Memory {
     on: Target,
     /// The amount of memory to use, in megabytes.
     #[schemars(range(min = 1))]
-    size_mb: u32,
+    size_mb: Jittered<u32>,
 }
 
 impl FaultKind for Memory {
@@ -29,12 +30,16 @@ impl FaultKind for Memory {
         Some(&self.on)
     }
 
+    fn draw_sizes(&mut self, rng: &mut dyn Rng) {
+        draw([&mut self.size_mb], rng);
+    }
+
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
         let targets = self.on.resolve(view, rng)?;
         let effect = format!("with {} MB less memory", self.size_mb);
         Plan::on_each(targets, &effect, |_| {
             Ok(Action::Agent(HostFault::Memory {
-                size_mb: self.size_mb,
+                size_mb: *self.size_mb,
             }))
         })
     }

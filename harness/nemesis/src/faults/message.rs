@@ -6,12 +6,12 @@
 use ordeal_injector::{MessageAction, MessageRule, Rule};
 use ordeal_system::System;
 use ordeal_system::injector::Layer;
-use ordeal_yaml::units::Share;
+use ordeal_yaml::units::{Jittered, Share};
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, FaultKind, NemesisError, Plan, Properties, Strain, Target, View};
+use crate::{Action, FaultKind, NemesisError, Plan, Properties, Strain, Target, View, draw};
 
 pub(super) const PROPERTIES: Properties = Properties {
     needs_run: true,
@@ -39,7 +39,7 @@ pub struct Message {
     pub(super) kind: Option<String>,
     /// The share of the matching messages that is affected. Defaults to all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) share: Option<Share>,
+    pub(super) share: Option<Jittered<Share>>,
 }
 
 impl Message {
@@ -111,6 +111,10 @@ impl FaultKind for Message {
         self.kind
             .iter()
             .try_for_each(|kind| system.message_kind(kind).map(drop))
+    }
+
+    fn draw_sizes(&mut self, rng: &mut dyn Rng) {
+        draw(&mut self.share, rng);
     }
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {

@@ -233,7 +233,7 @@ impl Fault {
                 "this fault needs at least {needed} nodes, and the playbook has {nodes}"
             ));
         }
-        if kind.targets_leader() && system.definition.leader.is_none() {
+        if kind.targets_leader() && !system.definition.has_leader() {
             return Some(format!(
                 "the system `{name}` does not define how to find the leader; add `leader:` to its file"
             ));
@@ -348,6 +348,32 @@ mod tests {
         let (names, targets) = planned(Target::One);
         assert_eq!(names, targets);
         assert_eq!(planned(Target::Leader), (Vec::new(), vec!["n2".into()]));
+    }
+
+    #[test]
+    fn each_turn_draws_its_own_size_and_keeps_it_for_a_replay() {
+        use rand::SeedableRng;
+
+        let planned: Fault = serde_json::from_str(r#"{"disk":{"slow":"20ms ± 10ms"}}"#).unwrap();
+        let drawn = (0..50).map(|seed| {
+            let mut fault = planned.clone();
+            fault
+                .as_kind_mut()
+                .draw_sizes(&mut rand_chacha::ChaCha8Rng::seed_from_u64(seed));
+            let Fault::Disk(Disk {
+                slow: Some(slow), ..
+            }) = fault
+            else {
+                panic!("{fault:?}");
+            };
+            assert!(slow.is_fixed());
+            slow.0.as_millis()
+        });
+        let drawn = drawn.collect::<std::collections::BTreeSet<_>>();
+        assert!(
+            drawn.len() > 10 && drawn.iter().all(|it| (10..=30).contains(it)),
+            "{drawn:?}"
+        );
     }
 
     #[test]

@@ -88,7 +88,7 @@ impl Partition {
     }
 
     fn choose_grudge(&self, view: &View, rng: &mut dyn Rng) -> Result<Grudge, NemesisError> {
-        let mut nodes = view.nodes.clone();
+        let mut nodes = view.candidates.as_ref().unwrap_or(&view.nodes).clone();
         nodes.shuffle(rng);
         let count = nodes.len();
         if count < 2 {
@@ -96,7 +96,7 @@ impl Partition {
         }
         let split = |at: usize| [nodes[..at].to_vec(), nodes[at..].to_vec()];
         let isolate = |node: &str| nodes.iter().cloned().partition(|name| name == node).into();
-        let sides = match self.shape {
+        let mut sides = match self.shape {
             Shape::One | Shape::OneWay => split(1),
             Shape::Minority => split(rng.random_range(1..=((count - 1) / 2).max(1))),
             // The minority is the first side, which receives nothing if the partition is one-way.
@@ -112,6 +112,11 @@ impl Partition {
             Shape::Bridge => return Ok(bridge(&nodes)),
             Shape::Random => return Ok(random(&nodes, rng)),
         };
+        if self.shape != Shape::Link {
+            // The nodes of other groups stay with the majority.
+            let outsiders = view.nodes.iter().filter(|it| !nodes.contains(it));
+            sides[1].extend(outsiders.cloned());
+        }
         let one_way = self.one_way || self.shape == Shape::OneWay;
         Ok(between(&sides, one_way))
     }

@@ -1,10 +1,11 @@
 //! Rate: limits the bandwidth from a node to the other nodes. See [`netem`].
 
+use ordeal_yaml::units::Jittered;
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{FaultKind, NemesisError, Plan, Properties, Target, View, netem};
+use crate::{FaultKind, NemesisError, Plan, Properties, Target, View, draw, netem};
 
 pub(super) const PROPERTIES: Properties = netem::PROPERTIES;
 
@@ -17,7 +18,7 @@ pub struct Rate {
     on: Target,
     /// The bandwidth in kilobits per second.
     #[schemars(range(min = 1))]
-    kbit: u32,
+    kbit: Jittered<u32>,
 }
 
 impl FaultKind for Rate {
@@ -25,8 +26,12 @@ impl FaultKind for Rate {
         Some(&self.on)
     }
 
+    fn draw_sizes(&mut self, rng: &mut dyn Rng) {
+        draw([&mut self.kbit], rng);
+    }
+
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
-        let netem = format!("rate {}kbit", self.kbit.max(1));
+        let netem = format!("rate {}kbit", (*self.kbit).max(1));
         let effect = format!("limited to {} kbit/s", self.kbit);
         netem::plan(&mut self.on, &netem, &effect, view, rng)
     }

@@ -5,12 +5,12 @@
 use std::time::Duration;
 
 use ordeal_injector::agent::faults::HostFault;
-use ordeal_yaml::units::{Share, Span};
+use ordeal_yaml::units::{Jittered, Share, Span};
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, FaultKind, NemesisError, Plan, Properties, Strain, Target, View};
+use crate::{Action, FaultKind, NemesisError, Plan, Properties, Strain, Target, View, draw};
 
 pub(super) const PROPERTIES: Properties = Properties {
     acts_on_role: true,
@@ -26,14 +26,14 @@ pub struct Slow {
     on: Target,
     /// The share of the time that the daemon is paused.
     #[serde(default = "half")]
-    share: Share,
+    share: Jittered<Share>,
     /// The length of a cycle: one pause and the time until the next.
     #[serde(default = "short_cycle")]
     every: Span,
 }
 
-fn half() -> Share {
-    Share(0.5)
+fn half() -> Jittered<Share> {
+    Share(0.5).into()
 }
 
 fn short_cycle() -> Span {
@@ -43,6 +43,10 @@ fn short_cycle() -> Span {
 impl FaultKind for Slow {
     fn target(&self) -> Option<&Target> {
         Some(&self.on)
+    }
+
+    fn draw_sizes(&mut self, rng: &mut dyn Rng) {
+        draw([&mut self.share], rng);
     }
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {

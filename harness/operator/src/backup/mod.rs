@@ -108,16 +108,16 @@ impl Job<'_> {
             self.steps
                 .rest(format!("no backup was written: {again} starts again"))?;
         }
-        let failed = || format!("no backup was written to {}", file.display());
-        let paused = copied.with_context(failed)?;
+        let not_written = || format!("no backup was written to {}", file.display());
+        let length_of_pause = copied.with_context(not_written)?;
         let overwrite = self.force;
         // The heartbeats of the locks go on meanwhile.
         let publishing =
             tokio::task::spawn_blocking(move || verification::publish(new, &manifest, overwrite));
         effects.backup = Some(Taken {
-            manifest: publishing.await?.with_context(failed)?,
+            manifest: publishing.await?.with_context(not_written)?,
             node: node.to_owned(),
-            paused,
+            paused: length_of_pause,
         });
         Ok(())
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Result;
 use ordeal_store::RunFolder;
 use ordeal_store::record::{RunRecord, Setup};
-use ordeal_store::verdict::{Property, Results};
+use ordeal_store::verdict::{Property, Results, Resumed};
 use serde::Serialize;
 
 /// A value of two runs.
@@ -43,6 +43,7 @@ pub fn compare(first: &RunFolder, second: &RunFolder) -> Result<Vec<Difference>>
     all.push(text("server version", &version_a, &version_b));
     all.retain(|it| it.first != it.second || it.what == "verdict");
     all.extend(figures(&a, &b));
+    all.extend(resumptions(&a, &b));
     Ok(all)
 }
 
@@ -110,6 +111,36 @@ fn settings(run: &RunRecord, results: &Results) -> Column {
     for (file, digest) in &run.digests {
         let name = file.rsplit('/').next().unwrap_or_default();
         all.insert(format!("file {name}"), digest.chars().take(12).collect());
+    }
+    all
+}
+
+/// For each kind of fault that both runs had, the longest time until writes resumed, and until reads did.
+fn resumptions(a: &Results, b: &Results) -> Vec<Difference> {
+    let longest = |results: &Results, kind: &str| {
+        Resumed::longest(results.faults.iter().filter(|it| it.kind == kind))
+    };
+    let kinds = a
+        .faults
+        .iter()
+        .map(|it| it.kind.as_str())
+        .collect::<BTreeSet<_>>();
+    let mut all = Vec::new();
+    for kind in kinds {
+        let Some((a, b)) = longest(a, kind).zip(longest(b, kind)) else {
+            continue;
+        };
+        for (access, a, b) in [
+            ("writes", a.writes_ms, b.writes_ms),
+            ("reads", a.reads_ms, b.reads_ms),
+        ] {
+            let what = format!("{access} resumed after {kind}");
+            let show = |ms: Option<f64>| ms.map_or("never".into(), |it| format!("{it:.0} ms"));
+            all.push(match a.zip(b) {
+                Some((a, b)) => number(&what, a, b, " ms"),
+                None => text(&what, &show(a), &show(b)),
+            });
+        }
     }
     all
 }

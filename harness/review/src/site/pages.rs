@@ -205,7 +205,7 @@ fn trend(runs: &[RunSummary], playbook: &str) -> Result<String> {
     let mut runs = runs.to_vec();
     runs.retain(|run| run.playbook == playbook && !run.is_trial && run.ops > 0);
     runs.reverse();
-    let charts = vec![
+    let mut charts = vec![
         chart(
             "Throughput (answered operations per second)",
             &runs,
@@ -214,6 +214,27 @@ fn trend(runs: &[RunSummary], playbook: &str) -> Result<String> {
         chart("Latency, 99th percentile (ms)", &runs, |run| run.p99_ms),
         chart("Longest outage (ms)", &runs, |run| run.outage_ms),
     ];
+    for (name, measure) in [
+        (
+            "Longest time until writes resumed after a fault (ms)",
+            (|run| run.resumed?.writes_ms) as fn(&RunSummary) -> _,
+        ),
+        (
+            "Longest time until reads resumed after a fault (ms)",
+            |run| run.resumed?.reads_ms,
+        ),
+    ] {
+        let measured = runs
+            .iter()
+            .filter(|it| measure(it).is_some())
+            .cloned()
+            .collect::<Vec<_>>();
+        if !measured.is_empty() {
+            charts.push(chart(name, &measured, |run| {
+                measure(run).unwrap_or_default()
+            }));
+        }
+    }
     let title = format!("Trend of {playbook}");
     let runs = Value::from(Serde(&runs));
     render(
@@ -223,8 +244,8 @@ fn trend(runs: &[RunSummary], playbook: &str) -> Result<String> {
     )
 }
 
-fn chart(name: &'static str, runs: &[RunSummary], measure: fn(&RunSummary) -> f64) -> Value {
-    let top = runs.iter().map(measure).fold(1.0, f64::max);
+fn chart(name: &'static str, runs: &[RunSummary], measure: impl Fn(&RunSummary) -> f64) -> Value {
+    let top = runs.iter().map(&measure).fold(1.0, f64::max);
     let y = Linear {
         top: top * 1.05,
         from: 160.0,

@@ -10,7 +10,7 @@ use anyhow::Result;
 use ordeal_checker::history::segments;
 use ordeal_store::RunFolder;
 use ordeal_store::record::{Mark, RunRecord};
-use ordeal_store::verdict::{Headline, Results};
+use ordeal_store::verdict::{Headline, Results, Resumed};
 use serde::Serialize;
 
 use crate::findings::known::Known;
@@ -40,6 +40,8 @@ pub(super) struct RunSummary {
     pub(super) rate: f64,
     pub(super) p99_ms: f64,
     pub(super) outage_ms: f64,
+    /// The longest times until writes and reads resumed after a fault.
+    pub(super) resumed: Option<Resumed>,
     /// The campaign that it is part of, or the command that made it.
     pub(super) purpose: Option<String>,
     /// True if another command made it, such as `ordeal explain`.
@@ -119,6 +121,7 @@ impl RunSummary {
             system: text(&record.system["name"]),
             seed: record.seed,
             verdict,
+            resumed: results.as_ref().and_then(|it| Resumed::longest(&it.faults)),
             reason: results.and_then(|it| it.reason()).unwrap_or_default(),
             ops: figures.ops,
             rate: headline.throughput,

@@ -107,6 +107,7 @@ mod tests {
             within: Span::seconds(3),
             despite: vec!["partition".into()],
             during: None,
+            hold_faults: false,
         };
         judge(&promise, &writes, &faults, &[]).verdict
     }

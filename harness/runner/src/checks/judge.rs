@@ -8,7 +8,7 @@ use ordeal_checker::history::{self, ReadOptions};
 use ordeal_checker::transactions::Expect;
 use ordeal_checker::{Model, Options, Report, Source, Task, Uncertainty, Verdict, check_source};
 use ordeal_store::record::Part;
-use ordeal_store::verdict::{Ground, Property, PropertyKind};
+use ordeal_store::verdict::{FaultRecord, Ground, Property, PropertyKind};
 use ordeal_system::workload::Kind;
 
 use super::program::{Judge, model_name};
@@ -118,7 +118,7 @@ fn property(part: &Part, is_first: bool, model: Option<Model>, report: Report) -
 }
 
 /// Checks every part of the history in the folder of a run. This executes the run's programs.
-pub fn judge(run: &Path, parts: &[Part]) -> Result<Vec<Property>> {
+pub fn judge(run: &Path, parts: &[Part], faults: &[FaultRecord]) -> Result<Vec<Property>> {
     let what = || format!("cannot read the history in {}", run.display());
     let source = Source {
         input: &mut history::open(run).with_context(what)?.0,
@@ -132,6 +132,9 @@ pub fn judge(run: &Path, parts: &[Part]) -> Result<Vec<Property>> {
     let checks: Vec<_> = parts.iter().map(|it| (it, Check::all(run, it))).collect();
     let mut tasks = Vec::new();
     for (part, checks) in &checks {
+        for program in checks.iter().flatten().flat_map(|it| &it.program) {
+            program.set_faults(faults);
+        }
         tasks.extend(
             checks
                 .iter()
@@ -210,8 +213,36 @@ mod tests {
         let part = json!({
             "kind": "test", "model": model, "level": level, "first": 0, "clients": 3, "all": 3,
         });
-        let properties = judge(run.path(), &[serde_json::from_value(part).unwrap()]).unwrap();
+        let properties = judge(run.path(), &[serde_json::from_value(part).unwrap()], &[]).unwrap();
         properties[0].verdict
+    }
+
+    #[test]
+    fn a_check_program_gets_the_faults_that_it_asks_for() {
+        let program = "
+from ordeal_workload import Finding, Workload, serve
+class Quiet(Workload):
+    needs_faults = True
+    def check(self, ops):
+        for fault in self.faults:
+            if 'n2' in fault.nodes and fault.start_ns <= ops[0].start_ns < fault.end_ns:
+                yield Finding('too-eager', fault.kind, ops)
+serve(Quiet)";
+        let history = r#"{"time":2000000000,"process":0,"type":"invoke","f":"read","value":null}
+{"time":2000000001,"process":0,"type":"ok","f":"read","value":null}
+"#;
+        let run = tempfile::tempdir().unwrap();
+        std::fs::write(run.path().join("quiet.py"), program).unwrap();
+        std::fs::write(run.path().join("history.jsonl"), history).unwrap();
+        let part =
+            json!({"kind": "quiet", "programs": ["quiet.py"], "first": 0, "clients": 1, "all": 1});
+        let parts = [serde_json::from_value(part).unwrap()];
+        for (seconds, expected) in [(1..3, Verdict::Invalid), (3..4, Verdict::Valid)] {
+            let outcome = ordeal_store::verdict::TurnOutcome::Effective;
+            let fault = FaultRecord::example("kill: n2", &["n2"], seconds, outcome);
+            let properties = judge(run.path(), &parts, &[fault]).unwrap();
+            assert_eq!(properties[0].verdict, expected, "{}", properties[0].reason);
+        }
     }
 
     #[test]
@@ -234,7 +265,8 @@ mod tests {
                 "kind": "register", "model": "register", "uncertainty_ns": bounds,
                 "first": 0, "clients": 2, "all": 2,
             });
-            let properties = judge(run.path(), &[serde_json::from_value(part).unwrap()]).unwrap();
+            let properties =
+                judge(run.path(), &[serde_json::from_value(part).unwrap()], &[]).unwrap();
             assert_eq!(properties[0].verdict, expected, "{bounds}");
             let has_advice = properties[0].reason.contains("expect.clock_uncertainty");
             assert_eq!(has_advice, expected == Verdict::Unknown);

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use ordeal_checker::Model;
@@ -13,6 +13,7 @@ use ordeal_checker::custom::{
     Call, Definition, Input, Inspection, OwnedModel, Sequential, Violation,
 };
 use ordeal_checker::history::Type;
+use ordeal_store::verdict::FaultRecord;
 use ordeal_system::program::{self, Ability, Description, Options, Program};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
@@ -38,6 +39,8 @@ struct Running {
     name: String,
     description: Description,
     program: Mutex<Program>,
+    /// The faults that have struck, as its check gets them. Unset until the run is over.
+    faults: OnceLock<Value>,
     /// For each operation that declares failures and has failed: an error that it does not declare, or
     /// `None` once a declared one has occurred.
     undeclared: Mutex<BTreeMap<String, Option<String>>>,
@@ -50,6 +53,7 @@ impl Judge {
             name: model_name(file),
             description,
             program: Mutex::new(program),
+            faults: OnceLock::new(),
             undeclared: Mutex::default(),
         });
         let can = |ability| running.description.can(ability);
@@ -57,6 +61,17 @@ impl Judge {
         let check = can(Ability::Check).then(|| OwnedModel::inspecting(running.clone()));
         let models = steps.into_iter().chain(check).collect();
         Ok(Judge { running, models })
+    }
+
+    /// Supplies the faults of a run that is over, for a check that needs them.
+    pub(super) fn set_faults(&self, faults: &[FaultRecord]) {
+        let struck = faults.iter().filter(|it| it.may_have_acted()).map(|fault| {
+            json!({
+                "kind": fault.kind, "nodes": fault.targets, "cut": fault.grudge, "description": fault.description(),
+                "start_ns": fault.start_ns, "end_ns": fault.end_ns,
+            })
+        });
+        self.running.faults.get_or_init(|| struck.collect());
     }
 
     pub fn description(&self) -> &Description {
@@ -265,6 +280,13 @@ impl Inspection for Running {
         calls: &mut dyn Iterator<Item = Call>,
         time: Duration,
     ) -> Result<Vec<Violation>, String> {
+        let request = match (self.description.needs_faults, self.faults.get()) {
+            (false, _) => json!({}),
+            (true, Some(faults)) => json!({"faults": faults}),
+            (true, None) => {
+                return Err("the check needs the faults of a run; use `ordeal recheck`".into());
+            }
+        };
         self.with(|program| {
             let mut starts = HashSet::new();
             let mut calls = calls.peekable();
@@ -275,7 +297,7 @@ impl Inspection for Running {
             }
             let usual = program.timeout;
             program.timeout = usual.max(time);
-            let checked = program.ask("check", &json!({}));
+            let checked = program.ask("check", &request);
             program.timeout = usual;
             let Checked { findings, unknown } = checked?;
             if let Some(why) = unknown.filter(|_| findings.is_empty()) {

@@ -9,7 +9,7 @@ use futures::future::join_all;
 use ordeal_checker::Verdict;
 use ordeal_control::names;
 use ordeal_store::verdict::{NodeEvidence, Property, REPLICAS};
-use ordeal_system::{Node, Probes};
+use ordeal_system::{Node, Probes, System};
 use tokio::time::sleep;
 
 /// How long to wait until all nodes have reached the same position.
@@ -20,9 +20,10 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// The name, the position in the log and the hash of the data of a node.
 type State<'a> = (&'a str, &'a str, &'a str);
 
-/// Asks the members until all of them are at the same position. Returns the reason instead if they
-/// cannot be compared: lagging is not a violation.
+/// Compares the members that belong to the same groups. Returns the reason instead if some of them cannot be
+/// compared: lagging is not a violation.
 pub(crate) async fn compare(
+    system: &System,
     probes: &Probes,
     members: &[&Node],
     limit: Duration,
@@ -30,6 +31,33 @@ pub(crate) async fn compare(
     if members.len() < 2 {
         return Err("the cluster has only one member".to_owned());
     }
+    let mut groups = Vec::new();
+    if system.definition.is_sharded() && system.definition.state.is_some() {
+        groups = Box::pin(probes.layout()).await.groups;
+    }
+    let mut alike: BTreeMap<Vec<bool>, Vec<&Node>> = BTreeMap::new();
+    for node in members {
+        let own = groups.iter().map(|it| it.has_node(&node.name)).collect();
+        alike.entry(own).or_default().push(node);
+    }
+    alike.retain(|own, nodes| nodes.len() > 1 && (own.is_empty() || own.contains(&true)));
+    let compared = alike.values().map(|it| compare_alike(probes, it, limit));
+    let severity = |result: &Result<Property, String>| match result.as_ref().map(|it| it.verdict) {
+        Ok(Verdict::Valid) => 0,
+        Err(_) => 1,
+        Ok(Verdict::Unknown) => 2,
+        Ok(Verdict::Invalid) => 3,
+    };
+    let worst = join_all(compared).await.into_iter().max_by_key(severity);
+    worst.unwrap_or_else(|| Err("no two members belong to the same groups".into()))
+}
+
+/// Asks nodes that should have the same data until all of them are at the same position.
+async fn compare_alike(
+    probes: &Probes,
+    members: &[&Node],
+    limit: Duration,
+) -> Result<Property, String> {
     let start = Instant::now();
     let mut has_answer = false;
     loop {

@@ -58,6 +58,7 @@ fn cells(fault: &str, outcome: TurnOutcome, node: &str) -> Vec<String> {
             within: Span::seconds(3),
             despite: Vec::new(),
             during: None,
+            hold_faults: false,
         };
         availability::judge(
             &promise,

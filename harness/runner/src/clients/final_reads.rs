@@ -107,6 +107,7 @@ async fn read_all(
         .clamp(PATIENCE.0, PATIENCE.1);
     let reader = Reader {
         state: Mutex::new(State {
+            rounds: 0,
             queues: Vec::new(),
             unread: (0..reads.len()).collect(),
             converged: started + converge,
@@ -147,6 +148,8 @@ struct Reader<'a> {
 }
 
 struct State {
+    /// How often the queues have been filled.
+    rounds: u32,
     queues: Vec<Queue>,
     /// The reads that have not reached their end through any node.
     unread: BTreeSet<usize>,
@@ -189,6 +192,7 @@ impl Reader<'_> {
 
     fn fill_queues(&self, members: &[usize], workers: usize) {
         let mut state = self.lock();
+        state.rounds += 1;
         let mut all = VecDeque::new();
         for &read in &state.unread {
             let helpers = workers.div_ceil(members.len().max(1));
@@ -233,7 +237,8 @@ impl Reader<'_> {
             worker.home = node;
             let began = Instant::now();
             let pause = match self.attempt(worker, read).await {
-                Ok(progress) => {
+                Ok(None) => continue,
+                Ok(Some(progress)) => {
                     self.lock().has_read(number, queue, Instant::now());
                     let is_sure = self.knows_all_writes || !read.may_lag();
                     let converged = self.lock().converged;
@@ -267,8 +272,12 @@ impl Reader<'_> {
         }
     }
 
-    /// Reads an object to its end. An error says as how many failures it counts.
-    async fn attempt(&self, worker: &mut Worker, read: &FinalRead) -> Result<Progress, u32> {
+    /// Reads an object to its end. None if another node has it. An error says as how many failures it counts.
+    async fn attempt(
+        &self,
+        worker: &mut Worker,
+        read: &FinalRead,
+    ) -> Result<Option<Progress>, u32> {
         let shared = worker.shared.clone();
         let mut reading = read.begin(&shared);
         // A queue that yields items is making progress, whatever happens next.
@@ -279,7 +288,14 @@ impl Reader<'_> {
             let result = match (answer.outcome, answer.refusal) {
                 (Outcome::Ok, _) => answer.value.unwrap_or_default(),
                 (Outcome::Fail, None) if is_empty => Value::Null,
-                (_, Some(refusal)) if refusal.leader.is_some() => return Err(FAILURES_MAX),
+                (_, Some(refusal)) if refusal.leader.is_some() => {
+                    // If an object was left over, the node may lead another group.
+                    return if self.lock().rounds > 1 {
+                        Ok(None)
+                    } else {
+                        Err(FAILURES_MAX)
+                    };
+                }
                 (_, Some(_)) => return Err(FAILURES_PER_REFUSAL),
                 (_, None) => return Err(weight),
             };
@@ -289,7 +305,7 @@ impl Reader<'_> {
                 Progress::More | Progress::Drained => {
                     self.lock().has_drained(self.converge, Instant::now());
                 }
-                progress => return Ok(progress),
+                progress => return Ok(Some(progress)),
             }
             weight = u32::from(!read.consumes());
         }
@@ -305,6 +321,7 @@ mod tests {
     fn only_the_first_read_of_an_object_extends_the_limit() {
         let start = Instant::now();
         let mut state = State {
+            rounds: 1,
             queues: vec![Queue {
                 node: 0,
                 reads: VecDeque::new(),

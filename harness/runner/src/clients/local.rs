@@ -89,6 +89,7 @@ pub(crate) async fn workers(
                 } else {
                     Following::Never
                 },
+                key_leaders: super::key_leaders::KeyLeaders::default(),
                 connection: client.connect(slot.number, node),
                 workload: planned.number,
                 kind: load.kind,

@@ -7,6 +7,7 @@ mod catch_up;
 mod clock;
 pub(super) mod final_reads;
 mod host;
+mod key_leaders;
 pub(super) mod local;
 pub(super) mod pauses;
 mod protocol;

@@ -19,6 +19,7 @@ use serde_json::Value;
 use tokio::sync::{SetOnce, watch};
 use tokio::task::JoinSet;
 
+use super::key_leaders::KeyLeaders;
 use crate::recorder::{Line, Recorder};
 use crate::tally::{Access, Counts, Measurement, Tally};
 
@@ -39,6 +40,7 @@ pub(crate) struct Worker {
     pub servers: Arc<[usize]>,
     /// Which node to call after one has refused an operation.
     pub(crate) following: Following,
+    pub(super) key_leaders: KeyLeaders,
     pub(crate) connection: Connection,
     /// Index of the workload.
     pub workload: usize,
@@ -283,10 +285,13 @@ impl Worker {
                 }
             }
             self.left -= 1;
+            self.turn_to_leader_of(&invocation);
             let answer = self.operate(&invocation, due, &*sink).await;
             has_written = answer.outcome == Outcome::Ok && !self.kind.is_read_only(&invocation);
             self.report(&invocation, &answer);
+            let called = self.node;
             let has_leader = self.follow_leader(&answer).await;
+            self.note_leader_of(&invocation, called, &answer);
             if !self.is_failure(&invocation, &answer) || !sink.is_healed() {
                 failing_since = None;
             } else if failing_since.get_or_insert_with(Instant::now).elapsed() >= patience {
@@ -298,6 +303,35 @@ impl Worker {
             }
         }
         self
+    }
+
+    fn turn_to_leader_of(&mut self, invocation: &Invocation) {
+        let leader = invocation
+            .key
+            .as_ref()
+            .and_then(|it| self.key_leaders.of(it));
+        if let Some(leader) = leader.filter(|it| *it != self.node) {
+            self.node = leader;
+            self.connection.switch_to(leader);
+        }
+    }
+
+    /// Call this after [`follow_leader`](Self::follow_leader), with the node that was `called`.
+    fn note_leader_of(&mut self, invocation: &Invocation, called: usize, answer: &Answer) {
+        let (Following::Active(_), Some(key)) = (self.following, &invocation.key) else {
+            return;
+        };
+        if answer
+            .refusal
+            .is_some_and(|it| it.leader == Some(self.node))
+            && called != self.node
+        {
+            self.key_leaders.note_referral(key, called, self.node);
+        } else if called != self.node {
+            self.key_leaders.forget(called);
+        } else if answer.outcome == Outcome::Ok && !self.kind.is_read_only(invocation) {
+            self.key_leaders.note_served(key, called);
+        }
     }
 
     /// True for a failure that only says that the operation's condition did not hold.
@@ -384,6 +418,7 @@ impl Worker {
         let measurement = Measurement {
             workload: self.workload,
             node: self.node,
+            group: None,
             home: self.home,
             access,
             is_unmet: self.is_unmet(invocation, &answer),
@@ -398,6 +433,7 @@ impl Worker {
         let completed = Line {
             error,
             revision: answer.revision,
+            node: Some(&self.nodes[answer.node.unwrap_or(self.node)]),
             ..line(kind, value)
         };
         let wait = sink.complete(completed, measurement);

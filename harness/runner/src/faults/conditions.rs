@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use futures::future::OptionFuture;
 use ordeal_nemesis::NemesisError;
 use ordeal_playbook::{Cast, Until, When};
-use ordeal_system::Members;
+use ordeal_system::{Group, GroupRef, Layout, Members};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -29,8 +29,9 @@ pub(super) struct Conditions {
 #[derive(Debug, Clone)]
 pub(super) struct Condition {
     until: Until,
-    /// The leader at the start, for `new-leader`.
-    old_leader: Option<String>,
+    group: Option<GroupRef>,
+    /// The groups at the start, for `new-leader`.
+    before: Vec<Group>,
     /// True once the event has happened.
     happened: watch::Receiver<bool>,
 }
@@ -38,6 +39,14 @@ pub(super) struct Condition {
 impl fmt::Display for Condition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.until.fmt(f)
+    }
+}
+
+/// One group, or else all. None if that group does not exist, which the installation of the fault reports.
+fn in_scope(layout: &Layout, wanted: Option<&GroupRef>) -> Vec<Group> {
+    match wanted {
+        Some(wanted) => layout.find(wanted).into_iter().flatten().cloned().collect(),
+        None => layout.groups.clone(),
     }
 }
 
@@ -50,18 +59,34 @@ impl Conditions {
         }
     }
 
-    /// Gives the parts to the nodes as they are now. None if the system should have a leader, and reports none.
-    pub(super) async fn cast(&self) -> Option<Cast> {
-        let Events { system, probes, .. } = &self.events;
+    /// Gives the parts to the nodes as they are now, within one group. Unless an entry names it, that is the group of the
+    /// latest write, because others may have no keys. None if the group should have a leader, and no node reports one.
+    pub(super) async fn cast(&self, wanted: Option<&GroupRef>) -> Option<Cast> {
+        let Events {
+            system,
+            probes,
+            tally,
+            ..
+        } = &self.events;
+        let written = tally.read(|it| {
+            it.groups
+                .last_written()
+                .map(|it| GroupRef::Named(it.into()))
+        });
+        let wanted = wanted.or(written.as_ref());
+        let led = |layout: &Layout| {
+            let mut groups = in_scope(layout, wanted).into_iter();
+            groups.find(|it| it.leader.is_some())
+        };
         let members = OptionFuture::from(self.members.as_ref().map(|it| it.configuration()));
-        let (members, mut leader) = tokio::join!(members, probes.leader());
-        if system.definition.leader.is_some() && system.servers().len() > 1 {
+        let (members, mut layout) = tokio::join!(members, probes.layout());
+        if system.definition.has_leader() && system.servers().len() > 1 {
             let deadline = Instant::now() + ordeal_nemesis::LEADER_TIMEOUT;
-            while leader.is_none() && Instant::now() < deadline {
+            while led(&layout).is_none() && Instant::now() < deadline {
                 tokio::time::sleep(POLL_INTERVAL).await;
-                leader = probes.leader().await;
+                layout = probes.layout().await;
             }
-            leader.as_ref()?;
+            led(&layout)?;
         }
         let nodes: Vec<String> = system.nodes.iter().map(|it| it.name.clone()).collect();
         let mut voters: Vec<String> = system
@@ -73,7 +98,15 @@ impl Conditions {
             voters.retain(|it| now.voters.contains(it));
         }
         let voters = if voters.is_empty() { &nodes } else { &voters };
-        Some(Cast::new(&nodes, voters, leader.as_ref()))
+        Some(match led(&layout) {
+            Some(group) if layout.groups.len() > 1 => Cast::within(&group, &layout, &nodes, voters),
+            group => Cast::new(&nodes, voters, group.and_then(|it| it.leader).as_ref()),
+        })
+    }
+
+    /// The groups that a condition is about, as the nodes report them now.
+    async fn groups(&self, wanted: Option<&GroupRef>) -> Vec<Group> {
+        in_scope(&self.events.probes.layout().await, wanted)
     }
 
     /// Starts waiting for the `until:` of a fault.
@@ -89,14 +122,14 @@ impl Conditions {
         seed: u64,
     ) -> Option<Condition> {
         let until = until?.clone();
-        let old_leader = match until {
-            Until::NewLeader => self.events.probes.leader().await,
-            _ => None,
+        let before = match until {
+            Until::NewLeader => self.groups(when.group.as_ref()).await,
+            _ => Vec::new(),
         };
         let (happen, happened) = watch::channel(false);
         if until.is_event() {
             let events = self.events.clone();
-            let watch = events.watch(&until, when.watch.as_ref(), seed, false).await;
+            let watch = events.watch(&until, when, seed, false).await;
             let waiting = async move {
                 let mut watch = watch?;
                 let result = tokio::select! {
@@ -112,7 +145,8 @@ impl Conditions {
         }
         Some(Condition {
             until,
-            old_leader,
+            group: when.group.clone(),
+            before,
             happened,
         })
     }
@@ -131,10 +165,14 @@ impl Conditions {
 
     pub(super) async fn is_met(&self, condition: &Condition) -> bool {
         match &condition.until {
-            Until::Leader => self.events.probes.leader().await.is_some(),
-            Until::NewLeader => {
-                let leader = self.events.probes.leader().await;
-                leader.is_some() && leader != condition.old_leader
+            Until::Leader | Until::NewLeader => {
+                let is_as_before = |group: &Group| {
+                    let mut before = condition.before.iter();
+                    before.any(|it| it.name == group.name && it.leader == group.leader)
+                };
+                let now = self.groups(condition.group.as_ref()).await;
+                now.iter()
+                    .any(|it| it.leader.is_some() && !is_as_before(it))
             }
             Until::Ready => self.events.probes.all_ready().await,
             Until::Voters(count) => {

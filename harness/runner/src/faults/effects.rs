@@ -2,6 +2,7 @@
 
 use ordeal_nemesis::{Healed, Installed, NemesisError};
 use ordeal_store::verdict::{FaultRecord, Leadership, TurnOutcome};
+use ordeal_system::{Group, Layout};
 use serde_json::{Value, json};
 
 use super::chain;
@@ -121,11 +122,70 @@ pub(super) fn record_leadership(record: &mut FaultRecord, before: String, after:
     });
 }
 
+/// Records the failovers under faults that were not aimed at a leader, but have stopped one or cut it off.
+pub(crate) fn record_failovers(records: &mut [FaultRecord], layouts: &[(u64, Layout)]) {
+    /// The nodes are polled at least this often.
+    const POLL_NS: u64 = 1_000_000_000;
+    let at = |time_ns: u64| layouts.iter().rfind(|it| it.0 <= time_ns).map(|it| &it.1);
+    for record in records {
+        let end_ns = record.end_ns.unwrap_or(u64::MAX).saturating_add(POLL_NS);
+        let Some((before, after)) = at(record.start_ns).zip(at(end_ns)) else {
+            continue;
+        };
+        let drops = |node: &String, other: &String| {
+            record.grudge.get(node).is_some_and(|it| it.contains(other))
+        };
+        let separates = |old: &String, new: &String| {
+            drops(old, new)
+                || drops(new, old)
+                || (record.targets.contains(old) && !record.targets.contains(new))
+        };
+        let is_replaced = |group: &&Group| {
+            let successor = after.named(&group.name).and_then(|it| it.leader.as_ref());
+            group
+                .leader
+                .as_ref()
+                .zip(successor)
+                .is_some_and(|(old, new)| separates(old, new))
+        };
+        let deposed = before.groups.iter().find(is_replaced);
+        if let Some(leader) = deposed.and_then(|it| it.leader.clone())
+            && record.is_effective()
+            && record.leadership.is_none()
+        {
+            record.leadership = Some(Leadership {
+                before: leader,
+                after: after.leaders(),
+                moved: true,
+            });
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use ordeal_store::verdict::Settled;
 
     use super::*;
+
+    #[test]
+    fn a_fault_has_deposed_a_leader_only_if_it_has_spared_the_successor() {
+        let led_by = |leader: &str| {
+            let mut layout = Layout::default();
+            layout.groups.push(Group::default());
+            layout.groups[0].leader = Some(leader.into());
+            layout
+        };
+        let layouts = [(0, led_by("n1")), (2_500_000_000, led_by("n2"))];
+        let targets: [&[&str]; 3] = [&["n1"], &["n3"], &["n1", "n2", "n3"]];
+        let mut records =
+            targets.map(|it| FaultRecord::example("kill: one", it, 2..3, TurnOutcome::Effective));
+        record_failovers(&mut records, &layouts);
+        assert_eq!(
+            records.map(|it| it.leadership.is_some()),
+            [true, false, false]
+        );
+    }
 
     #[test]
     fn a_replay_only_repeats_an_idle_turn_if_its_entry_had_no_other() {

@@ -2,14 +2,15 @@
 //! observes statuses and the clients' operations.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, select_all};
 use ordeal_control::secrets;
-use ordeal_nemesis::{Fault, Installed, Nemesis, NemesisError, Target};
-use ordeal_playbook::Until;
+use ordeal_nemesis::{Fault, Installed, LEADER_TIMEOUT, Nemesis, NemesisError, Target};
+use ordeal_playbook::{Until, When};
 use ordeal_store::verdict::Trigger;
-use ordeal_system::{Outcome, Probes, StatusCondition, System, generator};
+use ordeal_system::{Group, GroupRef, Outcome, Probes, StatusCondition, System, generator};
 
 use crate::tally::Tally;
 
@@ -30,26 +31,66 @@ pub(super) struct Watch {
 }
 
 impl Events {
-    /// Begins to watch some nodes, or all. With `freeze`, the injector stops a daemon at its event.
+    /// Asks the nodes for the group that an entry names. If it `needs_leader`, an election may take a while.
+    pub(super) async fn group(
+        &self,
+        wanted: Option<&GroupRef>,
+        needs_leader: bool,
+    ) -> Result<Option<Group>, NemesisError> {
+        let Some(wanted) = wanted else {
+            return Ok(None);
+        };
+        // A daemon may be frozen at its event, and would not answer.
+        if !needs_leader
+            && let Some(group) = self
+                .tally
+                .read(|it| it.groups.layout.find(wanted).ok()?.cloned())
+        {
+            return Ok(Some(group));
+        }
+        let deadline = Instant::now() + LEADER_TIMEOUT;
+        loop {
+            let layout = self.probes.layout().await;
+            let is_late = Instant::now() >= deadline;
+            // The nodes that answer now may not know all groups.
+            let found = layout.find(wanted).or_else(|why| match wanted {
+                GroupRef::Named(name)
+                    if self.tally.read(|it| it.groups.reported.contains(name)) =>
+                {
+                    Ok(None)
+                }
+                _ => Err(NemesisError::BadOptions(why)),
+            });
+            match found? {
+                Some(group) if is_late || !needs_leader || group.leader.is_some() => {
+                    return Ok(Some(group.clone()));
+                }
+                None if is_late => return Err(NemesisError::NoTarget(wanted.to_string())),
+                _ => tokio::time::sleep(Duration::from_millis(100)).await,
+            }
+        }
+    }
+
+    /// Begins to watch the nodes in `watch`, or all. With `freeze`, the injector stops a daemon at its event.
     pub(super) async fn watch(
         &self,
         until: &Until,
-        nodes: Option<&Target>,
+        when: &When,
         seed: u64,
         freeze: bool,
     ) -> Result<Watch, NemesisError> {
-        let names = match nodes {
-            Some(target) => {
-                self.nemesis
-                    .choose(target, &mut generator::random(seed, "watch", 0))
-                    .await?
-            }
-            None => self
-                .system
-                .nodes
-                .iter()
-                .map(|node| node.name.clone())
-                .collect(),
+        let nodes = when.watch.as_ref();
+        let needs_leader = nodes.is_some_and(Target::needs_leader);
+        let group = self.group(when.group.as_ref(), needs_leader).await?;
+        let names = if let Some(target) = nodes {
+            let mut random = generator::random(seed, "watch", 0);
+            self.nemesis
+                .choose(target, group.as_ref(), &mut random)
+                .await?
+        } else {
+            let all = self.system.nodes.iter().map(|node| node.name.clone());
+            all.filter(|node| group.iter().all(|it| it.has_node(node)))
+                .collect()
         };
         let drawn = nodes.filter(|it| it.is_random()).map(|_| names.clone());
         let on_node = until.on_node(&self.system);
@@ -72,7 +113,9 @@ impl Events {
         }
         let (events, until) = (self.clone(), until.clone());
         let event = async move {
-            let node = events.observe(&until, &names).await?;
+            let node = events
+                .observe(&until, &names, group.map(|it| it.name))
+                .await?;
             Ok(Trigger {
                 node: events.system.nodes[node].name.clone(),
                 matched: Vec::new(),
@@ -91,11 +134,14 @@ impl Events {
         &self,
         fault: &Fault,
         event: Option<&Trigger>,
+        group: Option<&Group>,
         seed: u64,
     ) -> Result<Installed, NemesisError> {
         let mut random = generator::random(seed, "targets", 0);
         let there = event.map(|it| it.node.clone());
-        self.nemesis.install_at(fault, there, &mut random).await
+        self.nemesis
+            .install_at(fault, there, group, &mut random)
+            .await
     }
 
     pub(super) async fn end(&self, watch: Watch) -> Result<(), NemesisError> {
@@ -135,7 +181,12 @@ impl Events {
     }
 
     /// Waits for a status or an operation, and returns the index of its node.
-    async fn observe(&self, until: &Until, names: &[String]) -> Result<usize, NemesisError> {
+    async fn observe(
+        &self,
+        until: &Until,
+        names: &[String],
+        group: Option<String>,
+    ) -> Result<usize, NemesisError> {
         let all = &self.system.nodes;
         let nodes: Vec<usize> = (0..all.len())
             .filter(|node| names.contains(&all[*node].name))
@@ -145,10 +196,10 @@ impl Events {
             Until::Fail(f) => (f, Outcome::Fail),
             Until::Info(f) => (f, Outcome::Info),
             Until::Writes(count) => {
-                let writes = || self.tally.read(crate::tally::Counts::writes_ok);
+                let writes = || self.tally.read(|it| it.writes_ok_in(group.as_deref()));
                 let enough = writes().saturating_add(*count);
                 while writes() < enough {
-                    tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+                    tokio::time::sleep(Duration::from_millis(20)).await;
                 }
                 return Ok(nodes[0]);
             }

@@ -18,6 +18,7 @@ use super::conditions::{Condition, Conditions, POLL_INTERVAL};
 use super::events::Watch;
 use super::launchers::Launchers;
 use super::{chain, effects};
+use crate::checks::stalls;
 use crate::recorder::Recorder;
 
 /// What all turns of a run share.
@@ -31,6 +32,8 @@ pub(super) struct Shared {
     /// Turns of the timetable hold it to install and to heal, so that slow hosts do not change their order.
     pub(super) order: Mutex<()>,
     pub(super) cast: Mutex<Option<Cast>>,
+    /// With `hold_faults`: how long a fault must last to prove a stall.
+    pub(super) time_to_prove_stall: Option<Duration>,
 }
 
 impl Shared {
@@ -68,8 +71,11 @@ impl Shared {
         let Some(event) = entry.when.event() else {
             return Ok(None);
         };
-        let (nodes, freeze) = (entry.when.watch.as_ref(), entry.freezes_at_event());
-        let watching = self.conditions.events.watch(event, nodes, *seed, freeze);
+        let freeze = entry.freezes_at_event();
+        let watching = self
+            .conditions
+            .events
+            .watch(event, &entry.when, *seed, freeze);
         watching.await.map(Some)
     }
 }
@@ -142,8 +148,24 @@ impl<'a> LifeCycle<'a> {
             return true;
         }
         let mut current = shared.cast.lock().await;
-        let cast = match current.take().filter(|_| !entry.when.recast) {
-            None => shared.conditions.cast().await,
+        let named = shared
+            .conditions
+            .events
+            .group(entry.when.group.as_ref(), false);
+        let named = match named.await {
+            Ok(group) => group.map(|it| it.name),
+            Err(error) => {
+                shared.fail(shared.record(self.at, |it, recorder| {
+                    effects::record_failure(it, &error, recorder)
+                }));
+                return false;
+            }
+        };
+        let is_kept = |cast: &Cast| {
+            !entry.when.recast && (named.is_none() || cast.group.is_none() || named == cast.group)
+        };
+        let cast = match current.take().filter(is_kept) {
+            None => shared.conditions.cast(entry.when.group.as_ref()).await,
             cast => cast,
         };
         let Some(cast) = cast else {
@@ -153,7 +175,7 @@ impl<'a> LifeCycle<'a> {
             return false;
         };
         if entry.when.recast {
-            shared.record(self.at, |it, _| it.parts.clone_from(&cast.0));
+            shared.record(self.at, |it, _| it.parts.clone_from(&cast.parts));
         }
         let filled = current.insert(cast).fill(entry).map(|it| *entry = it);
         if filled.is_none() {
@@ -272,7 +294,18 @@ impl<'a> LifeCycle<'a> {
             it.set_outcome(TurnOutcome::Uncertain);
         });
         let trigger = event.as_ref().ok().cloned().flatten();
-        let result = async { events.install(&entry.fault, event?.as_ref(), *seed).await }.await;
+        let installing = async {
+            let event = event?;
+            let group = events.group(entry.when.group.as_ref(), entry.fault.needs_leader());
+            let group = group.await?;
+            shared.record(at, |it, _| {
+                it.group = group.as_ref().map(|it| it.name.clone());
+            });
+            events
+                .install(&entry.fault, event.as_ref(), group.as_ref(), *seed)
+                .await
+        };
+        let result = installing.await;
         let attempted = match &result {
             Ok(installed) => Some(&installed.settled),
             Err(error) => error.attempt().map(|it| &it.settled),
@@ -331,12 +364,22 @@ impl<'a> LifeCycle<'a> {
             }
         };
         let longest_pause = until.as_ref().map_or(lasts, |_| POLL_INTERVAL);
+        let mut is_overdue = false;
         let order = loop {
-            let pause = sleep(lasts.saturating_sub(held()).min(longest_pause));
+            let left = lasts.saturating_sub(held());
+            let pause = sleep(if is_overdue {
+                POLL_INTERVAL
+            } else {
+                left.min(longest_pause)
+            });
             let is_closed = self.unless(Closed::Timed, pause).await.is_none();
             let order = self.keep_order(true).await;
             let is_met = OptionFuture::from(until.as_ref().map(|it| shared.conditions.is_met(it)));
-            if is_closed || held() >= lasts || is_met.await == Some(true) {
+            is_overdue = held() >= lasts;
+            if is_closed
+                || (is_overdue && !self.may_prove_stall(held()))
+                || is_met.await == Some(true)
+            {
                 break order;
             }
         };
@@ -347,6 +390,25 @@ impl<'a> LifeCycle<'a> {
             }
         });
         order
+    }
+
+    /// True if writes have stopped under this fault although a majority is connected. Healing it would hide the stall.
+    fn may_prove_stall(&self, held: Duration) -> bool {
+        /// A shorter fault is about its timing, and a shorter silence is an election.
+        const LEAST: Duration = Duration::from_millis(1500);
+        let (shared, events) = (self.shared, &self.shared.conditions.events);
+        let Some((limit, recorder)) = shared.time_to_prove_stall.zip(shared.recorder.get()) else {
+            return false;
+        };
+        if self.turn.lasts < LEAST || held >= limit {
+            return false;
+        }
+        let now_ns = recorder.now_ns();
+        let faults = shared.board.borrow().records.clone();
+        let silent_ns = now_ns.saturating_sub(LEAST.as_nanos() as u64)..now_ns;
+        events
+            .tally
+            .read(|counts| stalls::is_under_way(&events.system, &faults, counts, &silent_ns))
     }
 
     async fn heal(&self, installed: Installed, order: Option<MutexGuard<'_, ()>>) {

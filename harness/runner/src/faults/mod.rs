@@ -5,7 +5,7 @@
 
 pub(super) mod board;
 mod conditions;
-mod effects;
+pub(crate) mod effects;
 mod events;
 pub(super) mod injection;
 pub(super) mod launchers;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use ordeal_nemesis::NemesisError;
-use ordeal_playbook::Cue;
+use ordeal_playbook::{Cue, While};
 use ordeal_store::verdict::FaultRecord;
 use ordeal_system::generator;
 use rand::RngExt;
@@ -49,7 +49,13 @@ impl Turns {
             board.turns.push(Turn::new(index, entry, seed, lasts));
             effects::record_skipped(board.record(at, 0), "its moment never came", None);
         }
+        let promise = plan.loaded.playbook.expect.available.as_ref();
+        // A write only counts as failed when it has timed out, and each node must have failed one at both ends.
+        let margin = 2 * plan.system.definition.client.timeout.0 + Duration::from_secs(2);
         let shared = Shared {
+            time_to_prove_stall: promise
+                .filter(|it| it.hold_faults && it.during == Some(While::Majority))
+                .map(|it| it.within.0 + margin),
             conditions,
             board: watch::Sender::new(board),
             recorder: OnceLock::new(),

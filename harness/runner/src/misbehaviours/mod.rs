@@ -122,7 +122,7 @@ async fn run_rounds(
 
     let counts = tally.counts();
     Results::new(
-        judge::judge(folder.path(), &plan.parts()).unwrap(),
+        judge::judge(folder.path(), &plan.parts(), &[]).unwrap(),
         coverage::measure(&plan, &counts, &[]),
         recording.failure.get().cloned().into_iter().collect(),
         counts.figures(1.0),

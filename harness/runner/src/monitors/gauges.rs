@@ -2,35 +2,50 @@
 //!
 //! `gauges.jsonl` has a line for each node and second, and for the polls before and after each change of
 //! leader or term.
+//! `groups.jsonl` has a line for each change of the groups, if the system file describes them.
 //! `results.json` has the first, last and highest value of each gauge.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ordeal_store::record::{Groups, NodeStatus};
 use ordeal_store::verdict::{GaugeSeries, GaugeSummary};
-use ordeal_system::{Node, Probes};
+use ordeal_system::{Group, GroupView, Layout, Node, Probes};
 
 use super::lifecycle::{Monitor, stopped};
-use crate::RunContext;
 use crate::recorder::Recorder;
+use crate::tally::Tally;
+use crate::{Deployed, RunContext};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const RECORD_INTERVAL_NS: u64 = 1_000_000_000;
 
-/// Polls the nodes. The result has the summaries of their gauges.
+/// What the nodes have reported.
+#[derive(Default)]
+pub(crate) struct Polled {
+    pub(crate) gauges: GaugeSeries,
+    /// The groups from each time on.
+    pub(crate) layouts: Vec<(u64, Layout)>,
+    /// The latest view of each node that answers, by its name.
+    views: BTreeMap<String, GroupView>,
+}
+
 pub(crate) fn start(
     context: &RunContext<'_>,
-    probes: &Arc<Probes>,
+    deployed: &Deployed,
     recorder: &Arc<Recorder>,
-) -> Monitor<GaugeSeries> {
+) -> Monitor<Polled> {
+    let has_groups = context.plan.system.definition.groups.is_some();
     let poller = Poller {
-        probes: Arc::clone(probes),
+        probes: Arc::clone(&deployed.probes),
+        tally: Arc::clone(&deployed.tally),
         recorder: Arc::clone(recorder),
-        series: Mutex::default(),
+        groups_file: has_groups.then(|| context.folder.file("groups.jsonl")),
+        polled: Mutex::default(),
         interval: if context.plan.is_frugal {
             Duration::from_nanos(RECORD_INTERVAL_NS)
         } else {
@@ -47,14 +62,16 @@ pub(crate) fn start(
             }
             () = stopped(stop) => {}
         }
-        poller.series.into_inner().expect("no holder panics")
+        poller.polled.into_inner().expect("no holder panics")
     })
 }
 
 struct Poller {
     probes: Arc<Probes>,
     recorder: Arc<Recorder>,
-    series: Mutex<GaugeSeries>,
+    tally: Arc<Tally>,
+    groups_file: Option<PathBuf>,
+    polled: Mutex<Polled>,
     interval: Duration,
 }
 
@@ -75,7 +92,7 @@ impl Poller {
         let (mut last, mut skipped) = (None::<NodeStatus>, None);
         loop {
             tick.tick().await;
-            let status = self.ask(node).await;
+            let status = self.ask(node).await?;
             let time = status.time;
             self.summarize(&status);
             let unchanged = last.as_ref().filter(|last| {
@@ -101,27 +118,59 @@ impl Poller {
         }
     }
 
-    async fn ask(&self, node: &Node) -> NodeStatus {
+    async fn ask(&self, node: &Node) -> std::io::Result<NodeStatus> {
         let time = self.recorder.now_ns();
-        let (gauges, leaders) =
-            tokio::join!(self.probes.gauges(node), self.probes.leaders_known_to(node));
-        let answered = gauges.is_ok() && leaders.is_ok();
-        let leaders = leaders.unwrap_or_default();
-        let led = leaders.iter().flatten().filter(|it| it.name == node.name);
-        let (all, led) = (leaders.len(), led.count());
-        NodeStatus {
+        let (gauges, groups) =
+            tokio::join!(self.probes.gauges(node), self.probes.groups_known_to(node));
+        let answered = gauges.is_ok() && groups.is_ok();
+        let groups = groups.unwrap_or_default();
+        let own = groups
+            .iter()
+            .filter(|it| it.has_node(&node.name))
+            .collect::<Vec<_>>();
+        let led = own
+            .iter()
+            .filter(|it| it.leader.as_ref() == Some(&node.name));
+        let (all, led) = (own.len(), led.count());
+        let status = NodeStatus {
             time,
             took_ns: Some(self.recorder.now_ns() - time),
             node: node.name.clone(),
             answered,
-            leader: leaders.first().copied().flatten().map(|it| it.name.clone()),
+            leader: own.first().and_then(|it| it.leader.clone()),
             groups: (all > 1).then_some(Groups { all, led }),
             gauges: gauges.unwrap_or_default(),
+        };
+        self.note_view(node, groups)?;
+        Ok(status)
+    }
+
+    /// Merges the view of a node with the others. While no node answers, the groups stay as they were.
+    fn note_view(&self, node: &Node, groups: Vec<Group>) -> std::io::Result<()> {
+        let mut polled = self.polled.lock().expect("no holder panics");
+        let view = (node.name.clone(), groups);
+        if polled.views.get(&node.name) == Some(&view) {
+            return Ok(());
         }
+        polled.views.insert(node.name.clone(), view);
+        let layout = self.probes.merge(polled.views.values());
+        let last = polled.layouts.last();
+        if layout.groups.is_empty() || last.is_some_and(|it| it.1.groups == layout.groups) {
+            return Ok(());
+        }
+        let time = self.recorder.now_ns();
+        let line = serde_json::json!({"time": time, "groups": layout.groups});
+        self.tally.set_layout(layout.clone());
+        polled.layouts.push((time, layout));
+        let Some(path) = &self.groups_file else {
+            return Ok(());
+        };
+        let mut file = File::options().create(true).append(true).open(path)?;
+        file.write_all(format!("{line}\n").as_bytes())
     }
 
     fn summarize(&self, status: &NodeStatus) {
-        let mut series = self.series.lock().expect("no holder panics");
+        let series = &mut self.polled.lock().expect("no holder panics").gauges;
         for (name, &number) in &status.gauges {
             let nodes = series.entry(name.clone()).or_default();
             let summary = nodes.entry(status.node.clone()).or_insert(GaugeSummary {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use ordeal_nemesis::{Fault, Target};
 use ordeal_playbook::{Cast, FAULTS_MAX, FaultEntry, Faults, Playbook, When};
 use ordeal_store::verdict::FaultRecord;
+use ordeal_system::GroupRef;
 use ordeal_yaml::units::Span;
 
 /// Replaces the faults of a run's playbook by its turns. The `entry` of each record then refers to the new
@@ -14,7 +15,12 @@ pub(super) fn pin(playbook: &mut Playbook, records: &mut [FaultRecord]) {
     for record in records {
         let planned = record.entry.take().and_then(|it| playbook.faults.get(it));
         recall_due_time(planned, record);
-        turns.extend(repetition(planned, record).map(|entry| (entry, record)));
+        if let Some(mut entry) = repetition(planned, record) {
+            // A key may have moved to another group by then.
+            let named = planned.and_then(|it| it.when.group.clone());
+            entry.when.group = named.or(record.group.clone().map(GroupRef::Named));
+            turns.push((entry, record));
+        }
     }
     turns.sort_by_key(|(entry, _)| entry.when.from.is_some());
     let planned = playbook.time.during.0;

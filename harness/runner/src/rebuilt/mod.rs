@@ -132,7 +132,7 @@ pub struct Rebuilder {
     plan: Plan,
     control: Arc<Control>,
     deployment: Deployment,
-    probes: Probes,
+    probes: Arc<Probes>,
     nodes: Nodes,
     clients: Vec<Client>,
     /// Has the workloads' programs, and the history of the current state.
@@ -189,7 +189,7 @@ impl Rebuilder {
         }
         Ok(Rebuilder {
             nodes: Nodes::start(&deployment, &control, recorded).await?,
-            probes: probes.map_err(anyhow::Error::msg)?,
+            probes: Arc::new(probes.map_err(anyhow::Error::msg)?),
             clients,
             errors: Regex::new(&format!("(?m){}", patterns.join("|")))?,
             duties: Duties::new(&plan, calm),
@@ -308,8 +308,13 @@ impl Rebuilder {
                 worker.reconnect().await;
             }
             if is_first {
-                polling =
-                    invariants::start(&self.plan, &history.recorder, &Ending::default()).await?;
+                polling = invariants::start(
+                    &self.plan,
+                    &self.probes,
+                    &history.recorder,
+                    &Ending::default(),
+                )
+                .await?;
             }
             let mut served = self.read(workers, history, patience).await;
             if is_first && served.is_ok() {
@@ -327,7 +332,7 @@ impl Rebuilder {
             .filter(|it| system.serves_clients(it))
             .collect();
         let limit = patience.min(replicas::CATCH_UP_TIMEOUT);
-        observed.extend(replicas::compare(&self.probes, &servers, limit).await);
+        observed.extend(replicas::compare(system, &self.probes, &servers, limit).await);
         if let Some(polling) = polling {
             observed.push(polling.finish().await?);
         }
@@ -481,7 +486,7 @@ impl Rebuilder {
     }
 
     fn judge(&self, observed: Vec<Property>) -> Result<Option<Trouble>> {
-        let mut properties = judge::judge(self.folder.0.path(), &self.plan.parts())?;
+        let mut properties = judge::judge(self.folder.0.path(), &self.plan.parts(), &[])?;
         properties.extend(observed);
         let first = |verdict| properties.iter().find(|it| it.verdict == verdict);
         Ok(first(Verdict::Invalid)

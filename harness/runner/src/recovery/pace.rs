@@ -1,5 +1,6 @@
 //! Tells a daemon that is slow from one that is dead, by the work that its threads do.
 
+use std::fmt;
 use std::time::{Duration, Instant};
 
 use ordeal_control::daemon::Activity;
@@ -21,6 +22,7 @@ pub(super) struct Pace {
     /// The last sign of work, or the first sample.
     worked: Option<Instant>,
     observed: Duration,
+    ran: Duration,
     waited: Duration,
     samples: u32,
     blocked_samples: u32,
@@ -42,6 +44,7 @@ impl Pace {
         let ran = Duration::from_millis(activity.run_ms.saturating_sub(earlier.run_ms));
         let waited = Duration::from_millis(activity.wait_ms.saturating_sub(earlier.wait_ms));
         self.observed += now - at;
+        self.ran += ran;
         self.waited += waited;
         if ran + waited >= (now - at).mul_f64(WORKING_SHARE)
             || activity.blocked > 0
@@ -72,6 +75,18 @@ impl Pace {
             return Duration::ZERO;
         }
         self.observed.saturating_sub(self.waited)
+    }
+}
+
+impl fmt::Display for Pace {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [observed, ran, waited] =
+            [self.observed, self.ran, self.waited].map(|it| it.as_secs_f64());
+        write!(f, "ran for {ran:.1} s of {observed:.0} s, and ")?;
+        if self.waits_for_disk() {
+            return f.write_str("mostly waited for its disk");
+        }
+        write!(f, "its threads waited {waited:.1} s for a processor")
     }
 }
 

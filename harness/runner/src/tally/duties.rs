@@ -43,6 +43,7 @@ impl Duties {
                 .kind
                 .is_read_only(&invocation);
             let measurement = Measurement {
+                group: None,
                 workload,
                 access: if is_read { Access::Read } else { Access::Write },
                 outcome: if op.type_ == Type::Ok {

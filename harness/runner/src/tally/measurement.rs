@@ -42,6 +42,9 @@ pub(crate) struct Measurement {
     pub(crate) is_unmet: bool,
     /// Index of the node that was called.
     pub node: usize,
+    /// The [number](super::KeyGroups) of the group that has its key. The tally sets it.
+    #[serde(skip)]
+    pub(crate) group: Option<usize>,
     /// Index of the worker's own node.
     pub home: usize,
     /// The node refused the operation and named the leader.
@@ -85,6 +88,7 @@ impl Measurement {
             outcome,
             is_unmet: false,
             node,
+            group: None,
             home: node,
             refused: false,
             is_refusal: false,

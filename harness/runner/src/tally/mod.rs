@@ -2,6 +2,7 @@
 
 mod contention;
 mod duties;
+mod groups;
 mod measurement;
 mod readback;
 mod service;
@@ -13,12 +14,13 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use ordeal_store::verdict::{Figures, Latency, Outcomes};
-use ordeal_system::{Outcome, UNREADABLE_VALUE};
+use ordeal_system::{Layout, Outcome, UNREADABLE_VALUE};
 use tokio::sync::mpsc;
 
 use super::recorder::Line;
 use contention::Contention;
 pub(crate) use duties::Duties;
+pub(crate) use groups::KeyGroups;
 pub(crate) use measurement::{Access, Measurement, Period};
 pub(crate) use readback::{Readback, Unread};
 pub(crate) use service::{Service, Unserved};
@@ -62,6 +64,7 @@ pub(crate) struct Counts {
     pub(crate) readback: Readback,
     pub service: Service,
     pub(crate) silences: Silences,
+    pub(crate) groups: KeyGroups,
     /// The errors with which conditional operations failed at once while the system was healthy, by index
     /// of the workload. Clients have their own words for a condition that does not hold.
     unmet_errors: BTreeMap<usize, Vec<String>>,
@@ -117,6 +120,11 @@ impl Tally {
     pub(crate) fn hurry(&self, writes: u64) {
         let mut counts = self.lock();
         counts.hurry_until = counts.writes_ok().saturating_add(writes);
+    }
+
+    /// Counts the further operations for the groups that have their keys now.
+    pub(crate) fn set_layout(&self, layout: Layout) {
+        self.lock().groups.set_layout(layout);
     }
 
     pub(crate) fn fault_begins(&self) {
@@ -210,6 +218,12 @@ impl Counts {
         self.workload_writes.values().map(|it| it.ok).sum()
     }
 
+    /// The acknowledged writes of one group, if they can be told from the others.
+    pub(crate) fn writes_ok_in(&self, group: Option<&str>) -> u64 {
+        let own = group.and_then(|it| self.groups.writes_ok(it));
+        own.unwrap_or_else(|| self.writes_ok())
+    }
+
     pub(crate) fn is_hurried(&self) -> bool {
         self.writes_ok() < self.hurry_until
     }
@@ -221,6 +235,7 @@ impl Counts {
     fn count(&mut self, time_ns: u64, line: Line<'_>, mut op: Measurement) {
         let Line { f, error, .. } = line;
         op.is_unmet |= self.is_usual_failure(time_ns, error, &op);
+        op.group = line.key.and_then(|key| self.groups.number_of(key));
         let outcomes = self
             .outcomes
             .entry((self.period, op.workload, f.to_owned()));
@@ -294,6 +309,9 @@ impl Counts {
         own.count(op.outcome);
         if op.outcome == Outcome::Ok {
             self.first_write_ns.get_or_insert(time_ns);
+            if let Some(group) = op.group {
+                self.groups.count_write(group);
+            }
         }
     }
 
@@ -370,8 +388,8 @@ impl Counts {
             functions,
             latency: latencies.map(|(f, it)| (f.clone(), latency(it))).collect(),
             longest_outage_ms: self.longest_outage().as_secs_f64() * 1e3,
-            longest_write_outage_ms: Some(self.silences.writes.longest_ms()),
-            longest_read_outage_ms: Some(self.silences.reads.longest_ms()),
+            longest_write_outage_ms: Some(self.silences.longest_ms(Access::Write)),
+            longest_read_outage_ms: Some(self.silences.longest_ms(Access::Read)),
             recovery_ms: self.recovery().map(|it| it.as_secs_f64() * 1e3),
             client_restarts: self.client_ends,
             contention: (transactions > 0).then(|| contended as f64 / transactions as f64),

@@ -31,6 +31,8 @@ pub(crate) struct Service {
     /// The nodes that are no members at the start, and those that need not serve at the end.
     spare: BTreeSet<usize>,
     exempt: BTreeSet<usize>,
+    /// The same for the keys of each group, by its number.
+    groups: BTreeMap<usize, Service>,
 }
 
 /// Some traffic through one node.
@@ -60,6 +62,8 @@ struct Failures {
 pub(crate) struct Unserved {
     /// None if no node serves them.
     pub node: Option<usize>,
+    /// The number of the group, if only its keys are affected.
+    pub(crate) group: Option<usize>,
     pub workload: usize,
     pub access: Access,
     pub failures: u64,
@@ -87,6 +91,7 @@ impl Service {
 
     pub(super) fn healed(&mut self, time_ns: u64) {
         (self.has_faults, self.healed_ns) = (true, Some(time_ns));
+        self.groups.values_mut().for_each(|it| it.healed(time_ns));
         // A fault with `from: recovery` is followed by another recovery.
         self.exempt.clear();
         for record in self.traffic.values_mut().flat_map(BTreeMap::values_mut) {
@@ -102,12 +107,20 @@ impl Service {
 
     /// Forgets the failures of a node that has only now become ready.
     pub(super) fn became_ready(&mut self, node: usize) {
+        self.groups
+            .values_mut()
+            .for_each(|it| it.became_ready(node));
         for record in self.traffic.values_mut().filter_map(|it| it.get_mut(&node)) {
             record.failures = None;
         }
     }
 
     pub(super) fn count(&mut self, time_ns: u64, error: Option<&str>, op: &Measurement) {
+        if let Some(group) = op.group {
+            let own = self.groups.entry(group).or_default();
+            own.healed_ns = self.healed_ns;
+            own.count(time_ns, error, &Measurement { group: None, ..*op });
+        }
         let nodes = self.traffic.entry((op.workload, op.access)).or_default();
         let record = nodes.entry(op.node).or_default();
         record.last_ns = time_ns;
@@ -181,6 +194,17 @@ impl Service {
             all.extend(failing(None).filter(|_| own.is_empty()));
             all.extend(own);
         }
+        if !all.is_empty() {
+            return all;
+        }
+        for (&number, group) in &self.groups {
+            let traffic = group.traffic.keys();
+            let failing = traffic.filter_map(|it| group.failing(*it, None, now_ns, window));
+            all.extend(failing.map(|it| Unserved {
+                group: Some(number),
+                ..it
+            }));
+        }
         all
     }
 
@@ -213,6 +237,7 @@ impl Service {
             writes.iter().map(|it| it.answered_before_heal).sum::<u64>() >= WRITES_OF_LARGE_OBJECT;
         (is_recent(last.last_ns) || is_rare).then(|| Unserved {
             node,
+            group: None,
             workload,
             access,
             failures: count,

@@ -1,4 +1,5 @@
-//! The periods in which clients asked, and got no answer: for all writes, for all reads, and for the writes of each key.
+//! The periods in which clients asked, and got no answer: for the writes and the reads of the cluster and of each group,
+//! and for the writes of each key.
 //!
 //! The memory grows with the number of these periods, and not with that of the operations.
 
@@ -107,7 +108,7 @@ impl Silence {
 /// The silences of one kind of operation.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Series {
-    pub(crate) last_answer_ns: u64,
+    last_answer_ns: u64,
     current: Option<Silence>,
     ended: Vec<Silence>,
 }
@@ -148,17 +149,23 @@ impl Series {
             .extend((silence.length_ns() >= least_ns).then_some(silence));
     }
 
+    /// True if none has succeeded since a time, and the latest has ended after `asked_ns`.
+    pub(crate) fn is_silent_since(&self, time_ns: u64, asked_ns: u64) -> bool {
+        let failed_ns = self.current.as_ref().map_or(0, |it| it.period.end);
+        self.last_answer_ns < time_ns && self.last_answer_ns.max(failed_ns) > asked_ns
+    }
+
     pub(crate) fn all(&self) -> impl Iterator<Item = &Silence> {
         self.ended.iter().chain(&self.current)
     }
 
-    pub(crate) fn longest_ms(&self) -> f64 {
+    fn longest_ms(&self) -> f64 {
         self.all().map(Silence::length_ns).max().unwrap_or(0) as f64 / 1e6
     }
 
     /// The time from the start of a period until the end of the longest silence that overlaps it. Zero without one,
-    /// and None if that silence never ended.
-    pub(crate) fn resumed_after_ms(&self, period: &Range<u64>) -> Option<f64> {
+    /// and None if that silence has lasted beyond `end_ns`, and never ended.
+    fn resumed_after_ms(&self, period: &Range<u64>, end_ns: u64) -> Option<f64> {
         let overlaps =
             |it: &&Silence| it.period.start <= period.end && period.start < it.period.end;
         let during = self
@@ -166,22 +173,62 @@ impl Series {
             .filter(overlaps)
             .filter(|it| it.length_ns() >= SILENCE_NS_MIN);
         match during.max_by_key(|it| it.length_ns()) {
-            Some(silence) if silence.is_open => None,
+            Some(silence) if silence.is_open && silence.period.end >= end_ns => None,
             Some(silence) => Some((silence.period.end - period.start) as f64 / 1e6),
             None => Some(0.0),
         }
     }
 }
 
+/// The silences of the whole cluster, or of one group.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Scope {
+    pub(crate) writes: Series,
+    reads: Series,
+}
+
+impl Scope {
+    /// A neutral answer neither shows that the system commits, nor that it does not.
+    fn count(&mut self, time_ns: u64, error: &str, is_neutral: bool, op: &Measurement) {
+        if let Some(silence) = &mut self.writes.current {
+            silence.keep_active(op.node, &(op.invoked_ns..time_ns));
+            if is_neutral && op.access != Access::Read {
+                silence.active_ns.remove(&op.node);
+                silence.failed_reads.remove(&op.node);
+            } else if op.access == Access::Read {
+                let has_failed = op.outcome != Outcome::Ok && !is_neutral;
+                silence.note_read(op.node, op.invoked_ns..time_ns, has_failed);
+            }
+        }
+        match (op.access, op.outcome) {
+            _ if is_neutral => {}
+            (Access::Read, Outcome::Ok) => self.reads.answer(time_ns, op),
+            (Access::Read, _) => self.reads.fail(time_ns, op, error),
+            (_, Outcome::Ok) => self.writes.answer(time_ns, op),
+            _ => self.writes.fail(time_ns, op, error),
+        }
+    }
+
+    fn series(&self, access: Access) -> &Series {
+        match access {
+            Access::Read => &self.reads,
+            Access::Write | Access::Conditional => &self.writes,
+        }
+    }
+}
+
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Silences {
-    pub(crate) writes: Series,
-    pub(crate) reads: Series,
+    pub(crate) cluster: Scope,
+    /// By the number of the group.
+    pub(crate) groups: BTreeMap<usize, Scope>,
     /// The keys whose last write has failed, by workload.
     failing: HashMap<(usize, String), Silence>,
     of_keys: Vec<(String, Silence)>,
     /// The node that acknowledged the last write.
     last_writer: Option<usize>,
+    /// The end of the last operation.
+    last_ns: u64,
 }
 
 impl Silences {
@@ -193,33 +240,52 @@ impl Silences {
         op: &Measurement,
     ) {
         let error = error.unwrap_or("unknown error");
-        // Such an answer neither shows that the system commits, nor that it does not.
         let is_neutral = op.outcome != Outcome::Ok && (op.is_unmet || is_our_error(error));
-        if let Some(silence) = &mut self.writes.current {
-            silence.keep_active(op.node, &(op.invoked_ns..time_ns));
-            if is_neutral && op.access != Access::Read {
-                silence.active_ns.remove(&op.node);
-                silence.failed_reads.remove(&op.node);
-            } else if op.access == Access::Read {
-                let has_failed = op.outcome != Outcome::Ok && !is_neutral;
-                silence.note_read(op.node, op.invoked_ns..time_ns, has_failed);
-            }
+        self.last_ns = time_ns;
+        self.cluster.count(time_ns, error, is_neutral, op);
+        if let Some(group) = op.group {
+            let scope = self.groups.entry(group).or_default();
+            scope.count(time_ns, error, is_neutral, op);
         }
-        if is_neutral {
+        if is_neutral || op.access == Access::Read {
             return;
         }
-        if let Some(key) = key.filter(|_| op.access != Access::Read) {
+        if let Some(key) = key {
             self.count_on_key(time_ns, key, error, op);
         }
-        match (op.access, op.outcome) {
-            (Access::Read, Outcome::Ok) => self.reads.answer(time_ns, op),
-            (Access::Read, _) => self.reads.fail(time_ns, op, error),
-            (_, Outcome::Ok) => {
-                self.writes.answer(time_ns, op);
-                self.last_writer = Some(op.node);
-            }
-            _ => self.writes.fail(time_ns, op, error),
+        if op.outcome == Outcome::Ok {
+            self.last_writer = Some(op.node);
         }
+    }
+
+    /// The longest silence of the cluster or of any group.
+    pub(super) fn longest_ms(&self, access: Access) -> f64 {
+        let scopes = self.groups.values().chain([&self.cluster]);
+        scopes
+            .map(|it| it.series(access).longest_ms())
+            .fold(0.0, f64::max)
+    }
+
+    /// The time from the start of a period until all groups served again. None if one never did.
+    pub(crate) fn resumed_after_ms(&self, access: Access, period: &Range<u64>) -> Option<f64> {
+        let of_cluster = self.cluster.series(access).resumed_after_ms(period, 0)?;
+        // Clients may have stopped asking a group, because its keys were retired.
+        let end_ns = self.last_ns.saturating_sub(IDLE_NS);
+        self.groups.values().try_fold(of_cluster, |longest, group| {
+            Some(longest.max(group.series(access).resumed_after_ms(period, end_ns)?))
+        })
+    }
+
+    /// The time of the last acknowledged write, or an earlier one since which those of some group keep failing.
+    pub(crate) fn last_write_ns(&self) -> u64 {
+        let failing = self
+            .groups
+            .values()
+            .filter_map(|it| it.writes.current.as_ref());
+        let recent = failing.filter(|it| self.last_ns <= it.period.end + IDLE_NS);
+        recent
+            .map(|it| it.period.start)
+            .fold(self.cluster.writes.last_answer_ns, u64::min)
     }
 
     fn count_on_key(&mut self, time_ns: u64, key: &str, error: &str, op: &Measurement) {
@@ -301,6 +367,11 @@ pub(crate) mod tests {
     /// key `a` that succeed, `-` fail, `u` do not meet their condition, `r` are reads, and `x` reads that fail. In `b`, the writes of the
     /// key `b` fail, and those of `a` succeed.
     pub(crate) fn silences(nodes: &[&str]) -> Silences {
+        silences_of(nodes, false)
+    }
+
+    /// If it `is_grouped`, the key `a` is in the group 0, and `b` in the group 1.
+    pub(crate) fn silences_of(nodes: &[&str], is_grouped: bool) -> Silences {
         let mut silences = Silences::default();
         for tick in 0..5 * nodes[0].len() {
             let time_ns = tick as u64 * SECOND / 5;
@@ -308,6 +379,7 @@ pub(crate) mod tests {
                 let mut count = |key, access, outcome, is_unmet| {
                     let op = Measurement {
                         is_unmet,
+                        group: is_grouped.then_some(usize::from(key == "b")),
                         ..Measurement::example(access, outcome, node, time_ns)
                     };
                     silences.count(
@@ -336,27 +408,20 @@ pub(crate) mod tests {
 
     #[test]
     fn reads_do_not_end_a_silence_of_writes() {
-        let Silences { writes, reads, .. } = silences(&["+---++", "rrrrrr"]);
-        assert_eq!(
-            (writes.longest_ms().round(), reads.longest_ms()),
-            (3000.0, 0.0)
-        );
-        assert_eq!(
-            writes
-                .resumed_after_ms(&(SECOND..2 * SECOND))
-                .map(f64::round),
-            Some(3000.0)
-        );
-        assert_eq!(
-            writes.resumed_after_ms(&(5 * SECOND..6 * SECOND)),
-            Some(0.0)
-        );
-        assert_eq!(
-            silences(&["+--"])
-                .writes
-                .resumed_after_ms(&(SECOND..SECOND)),
-            None
-        );
+        let all = silences(&["+---++", "rrrrrr"]);
+        let longest = [Access::Write, Access::Read].map(|it| all.longest_ms(it).round() as u64);
+        assert_eq!(longest, [3000, 0]);
+        let resumed = |silences: &Silences, seconds: Range<u64>| {
+            let period = seconds.start * SECOND..seconds.end * SECOND;
+            silences
+                .resumed_after_ms(Access::Write, &period)
+                .map(f64::round)
+        };
+        assert_eq!(resumed(&all, 1..2), Some(3000.0));
+        assert_eq!(resumed(&all, 5..6), Some(0.0));
+        assert_eq!(resumed(&silences(&["+--"]), 1..1), None);
+        assert_eq!(resumed(&silences(&["+bb"]), 1..1), Some(0.0));
+        assert_eq!(resumed(&silences_of(&["+bb"], true), 1..1), None);
     }
 
     #[test]
@@ -368,7 +433,7 @@ pub(crate) mod tests {
             ("+-  -", 1),
         ] {
             let silences = silences(&[seconds]);
-            let asked = &silences.writes.all().next().unwrap().asked[&0];
+            let asked = &silences.cluster.writes.all().next().unwrap().asked[&0];
             assert_eq!(asked.len(), periods, "{seconds}");
         }
     }
@@ -382,7 +447,7 @@ pub(crate) mod tests {
             ("+xxxxx", None),
         ] {
             let silences = silences(&["+-----", seconds]);
-            let asked = silences.writes.all().next().unwrap().asked.get(&1);
+            let asked = silences.cluster.writes.all().next().unwrap().asked.get(&1);
             let asked = asked.map(|it| it[0].start / SECOND..it[0].end.div_ceil(SECOND));
             assert_eq!(asked, expected, "{seconds}");
         }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use futures::future::join_all;
 use ordeal_control::Control;
-use ordeal_system::{Deployment, Members, Node, ProbeError, Probes, RaftProbe};
+use ordeal_system::{Deployment, Group, Members, Node, ProbeError, Probes, RaftProbe};
 use ordeal_yaml::source::shortened;
 
 use super::TriedOperation;
@@ -81,7 +81,8 @@ pub(super) async fn probes(plan: &Plan, probes: &Arc<Probes>) -> Result<Vec<Trie
                     row.outcome = format!("fail {}", causes.join("\n"));
                 } else if *key == "leader" && leaders.len() > 1 {
                     row.is_limited = true;
-                    row.outcome += "\nother nodes name another leader, which is only right for separate shards";
+                    row.outcome +=
+                        "\nother nodes name another leader, so describe the shards in `groups`";
                 }
                 rows.push((*key, row));
             }
@@ -91,13 +92,22 @@ pub(super) async fn probes(plan: &Plan, probes: &Arc<Probes>) -> Result<Vec<Trie
     }
 }
 
-async fn answers(plan: &Plan, probes: &Probes, node: &Node) -> Vec<Answer> {
+async fn answers(plan: &Plan, probes: &Arc<Probes>, node: &Node) -> Vec<Answer> {
     let (definition, mut answers) = (&plan.system.definition, Vec::new());
     answers.extend(probes.version(node).await.map(|it| ("version", it)));
-    if definition.leader.is_some() {
-        let leader = probes.leader_known_to(node).await;
-        let name = |it: Option<&Node>| it.map_or("none".into(), |it| it.name.clone());
-        answers.push(("leader", leader.map(name)));
+    if definition.groups.is_some() {
+        let groups = probes.groups_known_to(node).await;
+        answers.push((
+            "groups",
+            groups.map(|it| describe_groups(probes.merge(&[(node.name.clone(), it)]).groups)),
+        ));
+    } else if definition.leader.is_some() {
+        let leader = |groups: Vec<Group>| groups.into_iter().next()?.leader;
+        let groups = probes.groups_known_to(node).await;
+        answers.push((
+            "leader",
+            groups.map(|it| leader(it).unwrap_or("none".into())),
+        ));
     }
     if definition.gauges.is_some() {
         let gauges = probes.gauges(node).await.map(|gauges| {
@@ -140,7 +150,7 @@ async fn answers(plan: &Plan, probes: &Probes, node: &Node) -> Vec<Answer> {
     for (key, answer) in health {
         answers.extend(answer.map(|answer| (key, answer.map_err(ProbeError::Unanswered))));
     }
-    let raft = match RaftProbe::new(&plan.system, node) {
+    let raft = match RaftProbe::new(probes, node) {
         Ok(Some(mut probe)) => probe.ask().await.map_err(ProbeError::Unanswered),
         Ok(None) => return answers,
         Err(why) => Err(ProbeError::Mistake(why)),
@@ -151,6 +161,22 @@ async fn answers(plan: &Plan, probes: &Probes, node: &Node) -> Vec<Answer> {
     };
     answers.push(("raft", raft.map(terms)));
     answers
+}
+
+/// Such as `1: n1 (n4), 2: n5 (n2)`, with the followers in brackets.
+fn describe_groups(groups: Vec<Group>) -> String {
+    let each = groups.into_iter().map(|mut group| {
+        group.nodes.retain(|it| Some(it) != group.leader.as_ref());
+        let leader = group.leader.as_deref().unwrap_or("no leader");
+        let followers = format!(" ({})", group.nodes.join(" "));
+        let followers = if group.nodes.is_empty() {
+            ""
+        } else {
+            &followers
+        };
+        format!("{}: {leader}{followers}", group.name)
+    });
+    shortened(each.collect::<Vec<_>>().join(", "), 200)
 }
 
 fn describe_state((position, hash): (String, String)) -> String {
@@ -215,7 +241,15 @@ pub(super) async fn restart(
             &why,
         )]);
     }
-    let leader = probes.leader().await.and_then(|it| system.node(&it));
+    let group = probes
+        .layout()
+        .await
+        .groups
+        .into_iter()
+        .find(|it| it.leader.is_some());
+    let leader = group
+        .as_ref()
+        .and_then(|it| system.node(it.leader.as_ref()?));
     let node = leader.unwrap_or(system.first_server());
     let name = &node.name;
     deployment.daemons()[name].kill(control.host(name)).await?;
@@ -237,7 +271,11 @@ pub(super) async fn restart(
         let elected = async {
             let start = Instant::now();
             loop {
-                if let Some(next) = probes.leader().await.filter(|it| it != name) {
+                let layout = probes.layout().await;
+                let next = group
+                    .as_ref()
+                    .and_then(|it| layout.named(&it.name)?.leader.as_ref());
+                if let Some(next) = next.filter(|it| *it != name) {
                     return format!("{next} leads after {:.1} s", start.elapsed().as_secs_f64());
                 }
                 tokio::time::sleep(INTERVAL).await;

@@ -78,10 +78,16 @@ impl Hunter {
             && self.grammar.is_some()
             && plan.has_writers()
         {
+            let fails_over = plan.system.definition.promises.fails_over != Some(false);
             plan.loaded.playbook.expect.available = Some(Availability {
                 within,
                 despite: Vec::new(),
-                during: Some(While::Majority),
+                during: Some(if fails_over {
+                    While::Majority
+                } else {
+                    While::All
+                }),
+                hold_faults: fails_over,
             });
             plan.loaded = plan.loaded.clone().written_again()?;
         }

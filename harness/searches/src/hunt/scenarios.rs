@@ -94,7 +94,7 @@ pub(super) fn plans(subject: &Subject) -> Result<(Vec<Plan>, Vec<Dropped>)> {
             draft = draft.with_workloads(workloads(source, system, &candidates, &draft)?);
         }
         let (mut written, mut faults) = (scenario.faults.clone(), Vec::new());
-        if system.definition.leader.is_none() {
+        if !system.definition.has_leader() {
             written.iter_mut().for_each(without_leader);
         }
         for entry in entries(written).map_err(|why| anyhow!("invalid scenario {name}: {why}"))? {

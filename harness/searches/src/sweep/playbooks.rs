@@ -362,7 +362,7 @@ fn faults_at(
 pub(super) fn without_error(plan: &Plan, entry: usize) -> Result<Plan> {
     let harmless = Fault::Disk(Disk {
         on: Target::There,
-        slow: Some(Span::millis(1)),
+        slow: Some(Span::millis(1).into()),
         ..Disk::default()
     });
     changed(plan, |playbook| playbook.faults[entry].fault = harmless)

@@ -59,7 +59,7 @@ impl Recheck {
         } else {
             Results::unfinished(false)
         };
-        let properties = judge::judge(folder.path(), &parts)?;
+        let properties = judge::judge(folder.path(), &parts, &results.faults)?;
         let (earlier, failures) = (
             judge::failures(&results.properties),
             judge::failures(&properties),

@@ -76,9 +76,12 @@ pub struct FaultRecord {
     /// How long the clients had to wait. None if the run did not store it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resumed: Option<Resumed>,
-    /// For a fault on the leader: whether another node took over.
+    /// For a fault that was aimed at the leader, or that has deposed one: whether another node took over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leadership: Option<Leadership>,
+    /// The group within which its targets were chosen.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
     /// For an entry with `recast`: the nodes of each part.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub parts: BTreeMap<String, Vec<String>>,
@@ -112,6 +115,18 @@ impl Trigger {
 pub struct Resumed {
     pub writes_ms: Option<f64>,
     pub reads_ms: Option<f64>,
+}
+
+impl Resumed {
+    /// The longest times of some faults. None if none of them has any.
+    pub fn longest<'a>(faults: impl IntoIterator<Item = &'a FaultRecord>) -> Option<Resumed> {
+        let longer = |one: Option<f64>, other: Option<f64>| Some(one?.max(other?));
+        let all = faults.into_iter().filter_map(|it| it.resumed);
+        all.reduce(|one, other| Resumed {
+            writes_ms: longer(one.writes_ms, other.writes_ms),
+            reads_ms: longer(one.reads_ms, other.reads_ms),
+        })
+    }
 }
 
 /// What became of a turn.
@@ -168,7 +183,7 @@ pub struct Leadership {
     pub before: String,
     /// One for each group of the system. Empty if no node reported a leader.
     pub after: Vec<String>,
-    /// True if there was a leader at the end, and the old one led no group.
+    /// True if another node has taken its place.
     pub moved: bool,
 }
 
@@ -230,6 +245,7 @@ impl FaultRecord {
             losses: Vec::new(),
             resumed: None,
             leadership: None,
+            group: None,
             parts: BTreeMap::new(),
         }
     }

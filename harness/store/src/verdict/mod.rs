@@ -44,7 +44,7 @@ pub use goals::{Coverage, GoalKind};
 pub use property::{Property, PropertyKind, Violation};
 pub use raft_rules::RaftRule;
 pub use server_error::ServerError;
-pub use stalls::Stall;
+pub use stalls::{Stall, StallDoubt};
 pub use words::occasion;
 
 /// The kind of fault that an operator's command is recorded as.

@@ -17,12 +17,31 @@ pub struct Stall {
     /// Set if only the writes of this key, and maybe of others, have failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
+    /// Set if only the writes of this group, and maybe of others, have failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
+    /// True if all nodes of the cluster ran and reached each other.
+    #[serde(default)]
+    pub is_undisturbed: bool,
     /// False if no such write succeeded again.
     pub has_ended: bool,
     /// The errors of the writes between the last success and the next one, each with its count.
     pub errors: BTreeMap<String, u64>,
     /// The share of a processor that the busiest of the nodes used. None if it was not measured.
     pub processor_share: Option<f64>,
+    /// Set if the outage may have another cause than the system.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub doubt: Option<StallDoubt>,
+}
+
+/// Why an outage does not prove a stall.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum StallDoubt {
+    /// The clients have not kept asking each node of the majority, and one of these may have taken writes.
+    NotAsked,
+    /// It is not known which nodes have the key.
+    GroupOfKey,
 }
 
 impl Stall {

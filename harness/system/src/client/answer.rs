@@ -30,6 +30,8 @@ pub struct Answer {
     pub unavailable: bool,
     /// The node refused the operation, because it is not the leader.
     pub refusal: Option<Refusal>,
+    /// Index of the node that has answered, if the client names it.
+    pub node: Option<usize>,
     /// A failure of the client program, for which the system is not to blame.
     pub client_failure: Option<ClientFailure>,
 }
@@ -50,10 +52,15 @@ pub struct Refusal {
 impl Refusal {
     /// `leader` is the name, id or address in the node's answer.
     pub(super) fn new(system: &System, leader: &Value) -> Refusal {
-        let name = system.find_node(leader).map(|node| &node.name);
-        let leader = system.nodes.iter().position(|it| Some(&it.name) == name);
+        let leader = index_of(system, leader);
         Refusal { leader }
     }
+}
+
+/// The index of the node with a name, id or address.
+pub(super) fn index_of(system: &System, node: &Value) -> Option<usize> {
+    let name = &system.find_node(node)?.name;
+    system.nodes.iter().position(|it| it.name == *name)
 }
 
 /// A failure of a client, rather than of the system.
@@ -91,6 +98,7 @@ impl Answer {
             revision: None,
             unavailable: true,
             refusal: None,
+            node: None,
             client_failure: None,
         }
     }

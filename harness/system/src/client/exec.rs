@@ -10,6 +10,7 @@
 //! one instance serves all processes, each over its own connection to a Unix socket. This saves the
 //! time that interpreters take to start.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
@@ -29,7 +30,7 @@ use tokio::process::{ChildStdin, ChildStdout};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::answer::{Answer, ClientFailure, Exchange, NOT_LEADER, Outcome, Refusal};
+use super::answer::{Answer, ClientFailure, Exchange, NOT_LEADER, Outcome, Refusal, index_of};
 use super::sdk;
 use crate::child::{self, Child, EXIT_GRACE};
 use crate::definition::ExecDefinition;
@@ -70,6 +71,8 @@ pub struct ExecConnection {
     pub(super) node: usize,
     log: PathBuf,
     running: Option<Running>,
+    /// By the index of the node: the programs that wait while other nodes are called.
+    parked: BTreeMap<usize, Running>,
 }
 
 #[derive(Debug)]
@@ -129,6 +132,8 @@ struct Response {
     /// The leader, or null if the node does not know it. Only followers send it.
     #[serde(default, deserialize_with = "present")]
     leader: Option<Json>,
+    /// The node that has answered, if the client may have been redirected.
+    node: Option<Json>,
 }
 
 fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Json>, D::Error> {
@@ -163,6 +168,7 @@ impl ExecClient {
             node,
             log: self.logs.join(log),
             running: None,
+            parked: BTreeMap::new(),
         }
     }
 
@@ -351,8 +357,17 @@ impl ExecConnection {
         })))
     }
 
+    /// Calls another node, and keeps the program for the present one.
+    pub(super) fn switch_to(&mut self, node: usize) {
+        self.parked
+            .extend(self.running.take().map(|it| (self.node, it)));
+        self.running = self.parked.remove(&node);
+        self.node = node;
+    }
+
     pub(super) async fn close(&mut self) {
-        if let Some(running) = self.running.take() {
+        let parked = std::mem::take(&mut self.parked).into_values();
+        for running in self.running.take().into_iter().chain(parked) {
             running.close().await;
         }
     }
@@ -493,6 +508,9 @@ fn parse(system: &System, line: &str) -> Result<Answer, ClientFailure> {
         unavailable: outcome != Outcome::Ok && error.as_deref() != Some("mismatch"),
         error: error.or_else(|| refusal.map(|_| NOT_LEADER.to_owned())),
         refusal,
+        node: response
+            .node
+            .and_then(|node| index_of(system, &Value::from(Serde(&node)))),
         revision: response.revision,
         client_failure: None,
     })

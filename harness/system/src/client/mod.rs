@@ -133,6 +133,16 @@ impl Connection {
         }
     }
 
+    /// Like [`move_to`](Self::move_to), for a client that will soon return to its present node.
+    pub fn switch_to(&mut self, to: usize) {
+        if let Connection::Http(http) | Connection::Mixed(http, _) = self {
+            http.move_to(to);
+        }
+        if let Connection::Exec(exec) | Connection::Mixed(_, exec) = self {
+            exec.switch_to(to);
+        }
+    }
+
     /// Stops the client program, if there is one.
     pub async fn close(&mut self) {
         if let Connection::Exec(exec) | Connection::Mixed(_, exec) = self {

@@ -3,7 +3,7 @@
 use minijinja::value::Value;
 use serde_json::Value as Json;
 
-use super::answer::{Answer, NOT_LEADER, Outcome, Refusal, UNREADABLE_VALUE};
+use super::answer::{Answer, NOT_LEADER, Outcome, Refusal, UNREADABLE_VALUE, index_of};
 use crate::System;
 use crate::definition::Rule;
 use crate::template::{Engine, Expr, Text, to_json};
@@ -25,6 +25,7 @@ struct CompiledRule {
     error: Option<Expr>,
     revision: Option<Expr>,
     leader: Option<Expr>,
+    node: Option<Expr>,
 }
 
 impl Rules {
@@ -68,6 +69,7 @@ impl Rules {
                 value,
                 error: error.or_else(|| refusal.map(|_| NOT_LEADER.to_owned())),
                 refusal,
+                node: eval(&rule.node)?.and_then(|node| index_of(system, &node)),
                 revision: eval(&rule.revision)?
                     .and_then(|revision| revision.as_i64()?.try_into().ok()),
                 unavailable: false,
@@ -147,5 +149,6 @@ fn compile(engine: &Engine, rule: &Rule) -> Result<CompiledRule, String> {
         error: expression(&rule.error)?,
         revision: expression(&rule.revision)?,
         leader: expression(&rule.leader)?,
+        node: expression(&rule.node)?,
     })
 }

@@ -81,6 +81,12 @@ fn compile_merged(
     }
     globals.extend(roles::variable(&definition, &nodes));
     let strict = Engine::strict(&globals);
+    if let Some(when) = definition.groups.as_ref().and_then(|it| it.when.as_ref()) {
+        let at = root.join("groups").join("when");
+        if !at.check(strict.constant(&when.0))?.is_true() {
+            definition.groups = None;
+        }
+    }
     for (index, folder) in definition.data.iter_mut().enumerate() {
         let at = root.join("data").join(index);
         let template = at.check(strict.text(folder, &[]))?;
@@ -176,28 +182,6 @@ fn is_safe_to_empty(folder: &str) -> bool {
     folder.starts_with('/') && !folder.contains("..") && !is_shared
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_top_level_folder_is_never_a_data_folder() {
-        assert!(is_safe_to_empty("/srv/db/"));
-        for folder in [
-            "/var/lib/",
-            "/usr/lib",
-            "/var",
-            "/var/",
-            "//",
-            "/./var",
-            "/var/x/..",
-            "var/lib/x",
-        ] {
-            assert!(!is_safe_to_empty(folder), "{folder}");
-        }
-    }
-}
-
 impl System {
     /// The same system with some parameters changed.
     pub fn with(&self, changes: &BTreeMap<String, serde_json::Value>) -> Result<System, String> {
@@ -218,5 +202,27 @@ impl System {
             return Err("these parameters would switch `tls`, which clients cannot follow".into());
         }
         Ok(system)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_top_level_folder_is_never_a_data_folder() {
+        assert!(is_safe_to_empty("/srv/db/"));
+        for folder in [
+            "/var/lib/",
+            "/usr/lib",
+            "/var",
+            "/var/",
+            "//",
+            "/./var",
+            "/var/x/..",
+            "var/lib/x",
+        ] {
+            assert!(!is_safe_to_empty(folder), "{folder}");
+        }
     }
 }

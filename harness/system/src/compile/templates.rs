@@ -10,12 +10,13 @@ use crate::System;
 use crate::client::http;
 use crate::client::outcome::Rules;
 use crate::client::session::{self, Sessions};
+use crate::definition::groups::GroupsDefinition;
 use crate::definition::{Argument, DaemonDefinition, MembersDefinition, Probe, Query, Request};
 use crate::http::NEEDS_TLS;
 use crate::probe::raft::Expressions;
 use crate::template::Engine;
 use crate::template::request::CompiledRequest;
-use crate::template::variables::{MEMBER, NODE, PROBE, without_node};
+use crate::template::variables::{GROUP, MEMBER, NODE, PROBE, without_node};
 
 pub(super) fn check(system: &System, strict: &Engine, root: &Cursor) -> Result<(), YamlError> {
     let contexts = system.nodes.iter().map(|node| system.node_context(node));
@@ -147,7 +148,7 @@ impl Check<'_> {
         self.commands(&definition.once.init, &root.join("once").join("init"))?;
 
         let mut settled = self.with_names(&NODE);
-        if definition.leader.is_some() {
+        if definition.has_leader() {
             settled.names.push("leader");
         }
         // Any node can be the leader.
@@ -230,15 +231,47 @@ impl Check<'_> {
         if let Some(members) = &definition.members {
             self.members(members, &root.join("members"))?;
         }
+        if let Some(groups) = &definition.groups {
+            self.groups(groups, &root.join("groups"))?;
+        }
         if let Some(raft) = &definition.raft {
-            self.probe_request(&raft.http, &root.join("raft").join("http"))?;
+            let query = Query::one_of(raft.http.as_ref(), raft.command.as_ref());
+            self.query(query, &root.join("raft"))?;
             Expressions::compile(self.system, raft)?;
         }
         if let Some(gauges) = &definition.gauges {
             let at = root.join("gauges");
-            self.probe_request(&gauges.http, &at.join("http"))?;
+            self.query(
+                Query::one_of(gauges.http.as_ref(), gauges.command.as_ref()),
+                &at,
+            )?;
             for (name, answer) in &gauges.answers {
                 response.expression(answer, &at.join("answers").join(name.as_str()))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn groups(&self, groups: &GroupsDefinition, at: &Cursor) -> Result<(), YamlError> {
+        self.query(
+            Query::one_of(groups.http.as_ref(), groups.command.as_ref()),
+            at,
+        )?;
+        if groups.slot.is_some() != groups.slots.is_some() {
+            return Err(at.error("needs both `slot` and `slots`, or neither"));
+        }
+        for (key, expression, names) in [
+            ("list", Some(&groups.list), &PROBE[..]),
+            ("name", groups.name.as_ref(), &GROUP),
+            ("leader", Some(&groups.leader), &GROUP),
+            ("nodes", groups.nodes.as_ref(), &GROUP),
+            ("electors", groups.electors.as_ref(), &GROUP),
+            ("slot", groups.slot.as_ref(), &["key"]),
+            ("slots", groups.slots.as_ref(), &GROUP),
+        ] {
+            if let Some(expression) = expression {
+                self.with_names(names)
+                    .expression(expression, &at.join(key))?;
             }
         }
         Ok(())

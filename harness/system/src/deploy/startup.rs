@@ -76,7 +76,7 @@ impl Deployment {
         self.start_all(&nodes).await?;
         let waiting = nodes.iter().map(|node| probes.wait_ready(node));
         try_join_all(waiting).await.map_err(anyhow::Error::msg)?;
-        if self.system.definition.leader.is_some() {
+        if self.system.definition.has_leader() {
             probes.wait_leader().await.map_err(anyhow::Error::msg)?;
         }
         Ok(())
@@ -116,7 +116,7 @@ impl Deployment {
         let once = &definition.once;
         let first = self.system.first_server();
         let mut settings = Settings::new(&self.system, first);
-        if definition.leader.is_some() && !(once.init.is_empty() && once.settle.is_empty()) {
+        if definition.has_leader() && !(once.init.is_empty() && once.settle.is_empty()) {
             let leader = match probes.wait_leader().await {
                 Ok(leader) => Value::from(Serde(leader)),
                 Err(why) => return Err(self.with_logs(why, nodes).await),

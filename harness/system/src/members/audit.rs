@@ -9,7 +9,7 @@ use crate::template::Expr;
 
 impl Members {
     pub(super) fn audit(&self, node: &Node, response: &Response, variables: &Value) {
-        let note =
+        let record =
             |key, expression: &Expr, variables: &Value, expected, fits: &dyn Fn(&Value) -> bool| {
                 let checked = response.read(expression, variables).and_then(|value| {
                     let unfit = || response.unfit(&format!("expected {expected}, not {value:?}"));
@@ -26,16 +26,16 @@ impl Members {
         let is_number = |value: &Value| u64::try_from(value.clone()).is_ok();
         let view = &self.view;
         self.probes.note(&["members"], node, response, &Ok(()));
-        note(
+        record(
             "voters",
             &view.voters,
             variables,
             "a list of nodes",
             &names_nodes,
         );
-        note("version", &view.version, variables, "a number", &is_number);
+        record("version", &view.version, variables, "a number", &is_number);
         // Many servers leave out a field that is empty or false.
-        note(
+        record(
             "learners",
             &view.learners,
             variables,
@@ -49,11 +49,11 @@ impl Members {
             ("committed", &view.committed, true),
         ] {
             let expected = if at_rest { "true" } else { "false" };
-            note(key, expression, variables, expected, &|value| {
+            record(key, expression, variables, expected, &|value| {
                 value.is_true() == at_rest
             });
         }
-        note("history", &view.history, variables, "a value", &|value| {
+        record("history", &view.history, variables, "a value", &|value| {
             !value.is_undefined()
         });
         // Only a leader knows the lag, and in some systems only that of a learner.
@@ -65,7 +65,7 @@ impl Members {
         if let (Some(lag), Some(peer)) = (&view.lag, peers.next()) {
             let variables =
                 minijinja::context! { target => Value::from(Serde(peer)), ..variables.clone() };
-            note("lag", lag, &variables, "a number", &|value| {
+            record("lag", lag, &variables, "a number", &|value| {
                 !value.is_true() || is_number(value)
             });
         }

@@ -303,7 +303,7 @@ impl Members {
 
     /// The node that gets a change: the leader, or in systems without one, a voter other than the target.
     fn coordinator(&self, seen: Observation, target: &str) -> Option<&Node> {
-        if self.system.definition.leader.is_some() {
+        if self.system.definition.has_leader() {
             return self.system.node(&seen.leader?);
         }
         let now = seen.configuration?;

@@ -16,7 +16,6 @@ use minijinja::value::{Serde, Value};
 use self::configuration::Configuration;
 use crate::definition::{MembersDefinition, Query};
 use crate::probe::query::{CompiledQuery, Response};
-use crate::probe::{leaders, likeliest_leader};
 use crate::template::Expr;
 use crate::template::variables::{NODE, PROBE};
 use crate::{Deployment, Node, ProbeError, Probes, System};
@@ -102,7 +101,7 @@ impl Members {
 
     /// Asks all nodes for their members and their leader.
     pub async fn observe(&self) -> Observation {
-        let (reports, mut groups) = tokio::join!(self.reports(), self.probes.votes());
+        let (reports, mut views) = tokio::join!(self.reports(), self.probes.views());
         let reports = self.system.nodes.iter().zip(reports);
         let mut reports: BTreeMap<&str, NodeReport> = reports
             .filter_map(|(node, report)| Some((node.name.as_str(), report.ok()?)))
@@ -112,19 +111,16 @@ impl Members {
         reports.retain(|node, _| !known_foreign.contains(*node));
         let foreign_nodes = &foreign_nodes(&reports) | &known_foreign;
         reports.retain(|node, _| !foreign_nodes.contains(*node));
-        for votes in &mut groups {
-            votes.retain(|(node, _)| !foreign_nodes.contains(node));
-        }
-        let leader = groups.first().and_then(|votes| likeliest_leader(votes));
+        views.retain(|(node, _)| !foreign_nodes.contains(node));
+        let groups = self.probes.merge(&views).groups;
+        let leader = groups.first().and_then(|it| it.leader.as_deref());
         let mut configuration = self.latest(&reports, leader);
         if let Some(configuration) = &mut configuration {
             configuration.foreign_nodes = foreign_nodes;
             // A node that was removed may still report an old leader.
-            for votes in &mut groups {
-                votes.retain(|(node, _)| configuration.contains(node));
-            }
+            views.retain(|(node, _)| configuration.contains(node));
         }
-        let leaders = leaders(&groups);
+        let leaders = self.probes.merge(&views).leaders();
         let leader = leaders.first().cloned();
         let of_leader = leader.as_deref().and_then(|leader| reports.get(leader));
         let first = configuration.iter();

@@ -2,13 +2,14 @@
 
 mod chores;
 mod failures;
+mod groups;
 mod health;
 pub(crate) mod query;
 pub(crate) mod raft;
 pub(crate) mod status;
 mod version;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -18,6 +19,7 @@ use ordeal_control::Control;
 
 use self::failures::Ledger;
 pub use self::failures::{ProbeError, ProbeFailure};
+use self::groups::GroupsProbe;
 use self::query::{CompiledQuery, Response, Timeouts};
 use crate::definition::{Gauges, Probe, Query};
 use crate::template::Expr;
@@ -45,7 +47,7 @@ pub struct Probes {
     /// The `ready` of the roles that have one.
     roles: Vec<(String, CompiledProbe)>,
     version: Option<CompiledProbe>,
-    leader: Option<CompiledProbe>,
+    groups: Option<GroupsProbe>,
     state: Option<CompiledProbe>,
     gauges: Option<(CompiledQuery, BTreeMap<String, Expr>)>,
     ledger: Ledger,
@@ -78,7 +80,7 @@ impl Probes {
             ledger: Ledger::default(),
             ready: compile(&system, &definition.ready)?,
             version: optional(&definition.version)?,
-            leader: optional(&definition.leader)?,
+            groups: GroupsProbe::new(&system)?,
             state: optional(&definition.state)?,
             gauges: gauges.map(|it| compile_gauges(&system, it)).transpose()?,
             control,
@@ -202,102 +204,9 @@ impl Probes {
         join_all(asked).await.into_iter().all(|ready| ready)
     }
 
-    /// The leader according to one node. With several groups, that of the first one. None if the node
-    /// knows none, or if the system has no leader.
-    pub async fn leader_known_to(&self, node: &Node) -> Result<Option<&Node>, ProbeError> {
-        let leaders = self.leaders_known_to(node).await?;
-        Ok(leaders.first().copied().flatten())
-    }
-
-    /// The leader of each group according to one node. Empty if the system has no leader.
-    pub async fn leaders_known_to(&self, node: &Node) -> Result<Vec<Option<&Node>>, ProbeError> {
-        let Some(leader) = &self.leader else {
-            return Ok(Vec::new());
-        };
-        let (response, variables) = self.send_as("leader", &leader.query, node).await?;
-        let answer = response.read(&leader.answer, &variables);
-        let find = |answer: &Value| -> Vec<_> {
-            let leaders = in_groups(answer.clone());
-            leaders.iter().map(|it| self.system.find_node(it)).collect()
-        };
-        let leaders = answer.as_ref().map(find).map_err(Clone::clone);
-        // A node may know no leader for a while, but the probe has not worked until one does.
-        let named = answer.and_then(|answer| match &leaders {
-            Ok(leaders) if leaders.iter().any(Option::is_some) => Ok(()),
-            _ => Err(response.unfit(&format!("`answer` is {answer:?}, which names no node"))),
-        });
-        self.note(&["leader"], node, &response, &named);
-        leaders
-    }
-
-    /// The leader according to most nodes. With several groups, that of the first one that has one.
-    pub async fn leader(&self) -> Option<String> {
-        self.leaders().await.into_iter().next()
-    }
-
-    /// The nodes that lead a group, according to most nodes, in the order of the groups.
-    pub async fn leaders(&self) -> Vec<String> {
-        leaders(&self.votes().await)
-    }
-
-    /// For each group, the leader that each node reports.
-    pub(crate) async fn votes(&self) -> Vec<Votes> {
-        let asked = self.system.nodes.iter().map(|it| self.leaders_known_to(it));
-        let answers = self.system.nodes.iter().zip(join_all(asked).await);
-        let mut groups: Vec<Votes> = Vec::new();
-        // A node without an answer has no vote. The ledger has the reason.
-        for (node, leaders) in answers.filter_map(|(node, answer)| Some((node, answer.ok()?))) {
-            groups.resize_with(groups.len().max(leaders.len()), Vec::new);
-            for (votes, leader) in groups.iter_mut().zip(leaders) {
-                votes.extend(leader.map(|leader| (node.name.clone(), leader.name.clone())));
-            }
-        }
-        groups
-    }
-
-    /// Waits for a leader, as long as a node may take to become ready.
-    pub async fn wait_leader(&self) -> Result<&Node, String> {
-        let within = self.system.definition.ready.within.0;
-        let deadline = Instant::now() + within;
-        loop {
-            let leader = self.leader().await;
-            if let Some(node) = leader.and_then(|leader| self.system.node(&leader)) {
-                return Ok(node);
-            }
-            if Instant::now() >= deadline {
-                let within = within.as_secs_f64();
-                let answers = self.describe_leaders().await;
-                return Err(format!(
-                    "timed out after {within} s waiting for a leader; if a command must form the \
-                     cluster first, put it in `once: {{init: …}}`{answers}"
-                ));
-            }
-            tokio::time::sleep(PROBE_INTERVAL).await;
-        }
-    }
-
-    /// A line for each of the first nodes, with its response to the question for the leader.
-    async fn describe_leaders(&self) -> String {
-        let Some(probe) = &self.leader else {
-            return String::new();
-        };
-        let nodes = self.system.nodes.iter().take(NODES_SHOWN_MAX);
-        let lines = nodes.map(async |node| {
-            let (response, variables) = match self.send(&probe.query, node).await {
-                Ok(sent) => sent,
-                Err(why) => return format!("\n{}: {why}", node.name),
-            };
-            let answer = probe.answer.eval(&variables);
-            let answer = answer.map_or_else(|why| why, |it| format!("{it:?}"));
-            let (name, summary) = (&node.name, response.summary());
-            format!("\n{name}: its last response has {summary}, so `answer` is {answer}")
-        });
-        join_all(lines).await.concat()
-    }
-
     /// True if the system describes how to find its leader or its gauges.
     pub fn has_status(&self) -> bool {
-        self.leader.is_some() || self.gauges.is_some()
+        self.groups.is_some() || self.gauges.is_some()
     }
 
     /// The metrics of a node. Those that the response lacks are omitted.
@@ -405,38 +314,6 @@ fn time_for(probes: &[Readiness<'_>]) -> Duration {
     times.max().unwrap_or_default()
 }
 
-/// Pairs of a node and the leader that it reports.
-pub(crate) type Votes = Vec<(String, String)>;
-
-/// The nodes that lead a group, in the order of the groups.
-pub(crate) fn leaders(groups: &[Votes]) -> Vec<String> {
-    let mut seen = BTreeSet::new();
-    let leaders = groups.iter().filter_map(|votes| likeliest_leader(votes));
-    let leaders = leaders.filter(|leader| seen.insert(*leader));
-    leaders.map(str::to_owned).collect()
-}
-
-/// The leader that most nodes name. A node that names itself takes precedence over one that only
-/// others name.
-pub(crate) fn likeliest_leader(votes: &[(String, String)]) -> Option<&str> {
-    let mut counts: BTreeMap<&str, (bool, usize)> = BTreeMap::new();
-    for (node, leader) in votes {
-        let (leads, count) = counts.entry(leader).or_default();
-        *leads |= node == leader;
-        *count += 1;
-    }
-    let most = counts.into_iter().max_by_key(|(_, votes)| *votes);
-    most.map(|(leader, _)| leader)
-}
-
-/// The leader of each group: a list has one for each, anything else is a single leader.
-fn in_groups(answer: Value) -> Vec<Value> {
-    if matches!(answer.kind(), ValueKind::Seq | ValueKind::Iterable) {
-        return answer.try_iter().into_iter().flatten().collect();
-    }
-    vec![answer]
-}
-
 fn compile(system: &System, probe: &Probe) -> Result<CompiledProbe, String> {
     let query = Query::one_of(probe.http.as_ref(), probe.command.as_ref())?;
     Ok(CompiledProbe {
@@ -454,27 +331,9 @@ fn compile_gauges(
         let answer = system.engine.expression(answer, &PROBE)?;
         Ok((name.clone(), answer))
     });
+    let query = Query::one_of(gauges.http.as_ref(), gauges.command.as_ref())?;
     Ok((
-        CompiledQuery::new(system, &Query::Http(gauges.http.clone()), &NODE)?,
+        CompiledQuery::new(system, &query, &NODE)?,
         answers.collect::<Result<_, String>>()?,
     ))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_live_leader_takes_precedence_over_stale_reports() {
-        let cases = [
-            (&[("n2", "n1"), ("n3", "n1"), ("n4", "n4")][..], Some("n4")),
-            (&[("n1", "n1"), ("n2", "n2"), ("n3", "n2")], Some("n2")),
-            (&[("n2", "n1"), ("n3", "n1")], Some("n1")),
-            (&[], None),
-        ];
-        for (named, leader) in cases {
-            let votes: Votes = named.iter().map(|&(a, b)| (a.into(), b.into())).collect();
-            assert_eq!(likeliest_leader(&votes), leader, "{named:?}");
-        }
-    }
 }

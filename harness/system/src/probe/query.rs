@@ -142,6 +142,14 @@ impl Response {
         format!("status {} and text {text:?}", self.status)
     }
 
+    /// The text of a successful response.
+    pub(crate) fn into_text(self) -> Result<String, String> {
+        if !self.is_success {
+            return Err(self.summary());
+        }
+        Ok(self.text)
+    }
+
     pub(crate) fn whole(&self) -> String {
         format!("status {}\n{}{}", self.status, self.text, self.stderr)
     }

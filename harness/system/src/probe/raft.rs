@@ -1,5 +1,6 @@
 //! Reads the Raft state of a node, as `raft:` in the system file describes it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use minijinja::value::Value;
@@ -8,9 +9,10 @@ use ordeal_yaml::source::YamlError;
 use serde::Deserialize;
 use serde_json::Value as Json;
 
-use crate::definition::RaftDefinition;
-use crate::http::{Address, Connection};
-use crate::template::request::CompiledRequest;
+use super::Probes;
+use super::query::CompiledQuery;
+use crate::definition::{Query, RaftDefinition};
+use crate::http::Connection;
 use crate::template::variables::NODE;
 use crate::template::{Expr, to_json};
 use crate::{Node, System};
@@ -132,37 +134,37 @@ impl Expressions {
 /// Asks one node repeatedly, over one connection for as long as that lasts.
 #[derive(Debug)]
 pub struct RaftProbe {
-    request: CompiledRequest,
-    address: Address,
+    probes: Arc<Probes>,
+    node: Node,
     context: Value,
+    query: CompiledQuery,
     expressions: Expressions,
     connection: Connection,
+    commands_run: u64,
 }
 
 impl RaftProbe {
     /// Returns `None` if the system file has no `raft:`.
-    pub fn new(system: &System, node: &Node) -> Result<Option<RaftProbe>, String> {
+    pub fn new(probes: &Arc<Probes>, node: &Node) -> Result<Option<RaftProbe>, String> {
+        let system = &probes.system;
         let Some(raft) = &system.definition.raft else {
             return Ok(None);
         };
+        let query = Query::one_of(raft.http.as_ref(), raft.command.as_ref())?;
         Ok(Some(RaftProbe {
-            request: CompiledRequest::compile(&system.engine, &raft.http, &NODE)?,
-            address: system.address_for(&raft.http, node)?,
+            probes: Arc::clone(probes),
+            node: node.clone(),
             context: system.node_context(node),
+            query: CompiledQuery::new(system, &query, &NODE)?,
             expressions: Expressions::compile(system, raft).map_err(|error| error.message)?,
             connection: Connection::default(),
+            commands_run: 0,
         }))
     }
 
     /// The state of each group.
     pub async fn ask(&mut self) -> Result<Vec<RaftState>, String> {
-        let request = self.request.render(&self.address, &self.context)?;
-        let answer = self.connection.send(&self.address, request, TIMEOUT).await;
-        let answer = answer.map_err(|failure| failure.to_string())?;
-        if answer.status != 200 {
-            return Err(format!("status {}", answer.status));
-        }
-        let text = String::from_utf8_lossy(&answer.body);
+        let text = self.response().await?;
         match serde_json::from_str(&text) {
             Ok(json) => self.expressions.states(&json, &text),
             Err(error) => {
@@ -172,9 +174,25 @@ impl RaftProbe {
         }
     }
 
+    async fn response(&mut self) -> Result<String, String> {
+        let CompiledQuery::Http(request, addresses) = &self.query else {
+            self.commands_run += 1;
+            let (response, _) = self.probes.send(&self.query, &self.node).await?;
+            return response.into_text();
+        };
+        let address = &addresses[&self.node.name];
+        let request = request.render(address, &self.context)?;
+        let answer = self.connection.send(address, request, TIMEOUT).await;
+        let answer = answer.map_err(|failure| failure.to_string())?;
+        if answer.status != 200 {
+            return Err(format!("status {}", answer.status));
+        }
+        Ok(String::from_utf8_lossy(&answer.body).into_owned())
+    }
+
     /// Identifies the connection of the latest answer. No connection survives a restart, so answers
-    /// with the same number are from the same process.
+    /// with the same number are from the same process. Each command has a number of its own.
     pub fn connection(&self) -> u64 {
-        self.connection.sockets_opened()
+        self.connection.sockets_opened() + self.commands_run
     }
 }

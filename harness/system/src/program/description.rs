@@ -34,6 +34,8 @@ pub struct Description {
     pub spans_keys: bool,
     /// True if a step needs the process that called.
     pub by_process: bool,
+    /// True if its check needs the faults of the run.
+    pub needs_faults: bool,
     /// The names of the options that it takes.
     pub options: Vec<String>,
     /// Other files that it needs, relative to its folder.

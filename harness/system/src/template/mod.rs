@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD as BASE64;
+use crc::Crc;
 use minijinja::value::{Serde, Value};
 use minijinja::{Environment, Error, ErrorKind, Expression, Template, UndefinedBehavior};
 use ordeal_control::jinja;
@@ -17,6 +18,11 @@ use self_cell::self_cell;
 
 use self::brackets::{Brackets, bracketed, unbracketed};
 use crate::definition::Argument;
+
+/// The hashes by which sharded systems usually place their keys.
+static CRC16: Crc<u16> = Crc::<u16>::new(&crc::CRC_16_XMODEM);
+static CRC32: Crc<u32> = Crc::<u32>::new(&crc::CRC_32_ISO_HDLC);
+static CRC32C: Crc<u32> = Crc::<u32>::new(&crc::CRC_32_ISCSI);
 
 /// Compiles templates and expressions. The system's parameters are available in all of them.
 #[derive(Debug, Clone)]
@@ -64,6 +70,9 @@ impl Engine {
                 .collect()
         });
         environment.add_filter("fromjson", from_json);
+        environment.add_filter("crc16", |text: &str| CRC16.checksum(text.as_bytes()));
+        environment.add_filter("crc32", |text: &str| CRC32.checksum(text.as_bytes()));
+        environment.add_filter("crc32c", |text: &str| CRC32C.checksum(text.as_bytes()));
         for (name, value) in parameters {
             environment.add_global(name.clone(), Value::from(Serde(value)));
         }

@@ -15,6 +15,11 @@ pub(crate) const PROBE: [&str; 7] = [
     "node", "nodes", "founders", "members", "status", "json", "text",
 ];
 
+/// The variables available for one item of `groups.list`.
+pub(crate) const GROUP: [&str; 9] = [
+    "node", "nodes", "founders", "members", "status", "json", "text", "item", "leaders",
+];
+
 /// The variables for a program that serves the clients of all nodes.
 pub(crate) fn without_node(context: &Value) -> Value {
     minijinja::context! { node => Value::UNDEFINED, ..context.clone() }

@@ -57,7 +57,9 @@ impl Server {
         ]);
         curl.args(["-H", "content-type: application/json"])
             .args(more);
-        let mut body = curl.arg(format!("{}{path}", self.address)).attempt().stdout;
+        let output = curl.arg(format!("{}{path}", self.address)).output();
+        // A backup is no text.
+        let mut body = String::from_utf8_lossy(&output.expect("curl").stdout).into_owned();
         let status = body.split_off(body.len() - 3);
         (status.parse().expect("a status"), body)
     }

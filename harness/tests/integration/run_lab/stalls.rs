@@ -47,3 +47,71 @@ fn a_stall_is_only_found_while_a_majority_is_connected() {
     lab.run(&playbook("kill: majority", promise)).exits(0);
     assert_eq!(lab.results()["figures"]["stalls"], json!(null));
 }
+
+/// Two shards of one node each. A node keeps the keys of its parity, and refers clients to the other one.
+const SHARDED: &str = r#"
+name: sharded
+install: {upload: [{from: ./shard.py, to: /var/lib/sharded/shard.py}]}
+daemon: {argv: [/var/lib/sharded/shard.py, "{{ node.address }}", "{{ node.id }}"], log: /var/log/sharded.log}
+ready: {http: {path: /ready}, answer: status == 200}
+groups:
+  command: [echo, "[1, 2]"]
+  list: json
+  name: item
+  leader: item
+  nodes: "[item]"
+  slot: (key | crc32) % 2 + 1
+  slots: "[item]"
+gauges: {command: [echo, "7"], answers: {seven: json}}
+chores: {refuse: [{path: /refuse}]}
+client:
+  http: {address: "http://{{ node.address }}:8000"}
+  outcome: [{fail: status == 421, leader: json}, {fail: true, error: text}]
+operations:
+  read: {request: {path: "/{{ key }}"}, harmless: true, outcome: [{ok: status == 200, value: json}]}
+  write: {request: {path: "/{{ key }}?{{ value }}"}, outcome: [{ok: status == 200}]}
+"#;
+
+#[test]
+fn one_dead_shard_is_a_stall_while_the_other_serves() {
+    let Some(lab) = Lab::up("shards", 2) else {
+        return;
+    };
+    lab.folder.write("system.yaml", SHARDED);
+    lab.folder.write("shard.py", include_str!("shard.py"));
+    let run = |fault: &str| {
+        let playbook = format!(
+            "name: shards
+system: {{use: ./system.yaml}}
+nodes: 2
+time: {{before: 2s, during: 1s, after: 5s}}
+workloads: [{{kind: register, clients: 4, keys: 8, rate: 80/s, mix: {{read: 1, write: 2}}}}]
+faults: [{{{fault}, group: 2, at: 0s}}]
+expect: {{available: {{within: 2s, while: majority}}, unrecovered: allowed}}
+"
+        );
+        let printed = lab.run(&playbook).attempt().stdout;
+        (lab.results(), printed)
+    };
+
+    let (results, printed) = run("chore: {name: refuse, on: leader}");
+    let stall = &results["figures"]["stalls"][0];
+    assert_eq!(results["faults"][0]["targets"], json!(["n2"]));
+    assert_eq!(
+        (&stall["group"], &stall["nodes"]),
+        (&json!("2"), &json!(["n2"]))
+    );
+    let is_overloaded = stall["starved_ns"].as_u64() > Some(0);
+    assert!(results["exit_code"] == 1 || (is_overloaded && results["exit_code"] == 2));
+    assert_contains(&printed, &["no write of the group 2 succeeded"]);
+
+    let (results, printed) = run("pause: leader, for: 500ms");
+    let figures = &results["figures"];
+    assert_eq!(results["exit_code"], 0, "{printed}");
+    assert_eq!(figures["gauges"]["seven"]["n1"]["last"], 7.0);
+    // Each client remembers which node takes a key.
+    assert!(
+        figures["ok"].as_u64() > figures["fail"].as_u64().map(|it| 3 * it),
+        "{figures}"
+    );
+}

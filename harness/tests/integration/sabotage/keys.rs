@@ -11,8 +11,8 @@ use serde_json::Value;
 use super::check_cases;
 use crate::support::{Run, ordeal, read, repository};
 
-const EXPRESSIONS: &str = "again answer answers changing committed error fail for groups history id info lag leader learners ok \
-    retries revision value version voters when wiped";
+const EXPRESSIONS: &str = "again answer answers changing committed electors error fail for groups history id info lag leader learners \
+    list node nodes ok retries revision slot slots value version voters when wiped";
 const TEMPLATES: &str = "address args authority body certificate data env files folder from headers key names package path ports \
     server-name to";
 /// Each is a command, a request, or a list of those.
@@ -141,13 +141,13 @@ fn keys_of_schema() -> BTreeSet<String> {
 fn a_misspelled_variable_is_refused_in_every_key_of_the_schema() {
     let unshipped = "{extends: raft-node, parameters: {sessions: true}, \
         tls: {authority: a, certificate: b, key: c, server-name: d}, \
-        faults: {own: {install: [a], verify: [b], heal: [c]}}, client: {outcome: [{fail: false, leader: none}, ...]}}";
+        faults: {own: {install: [a], verify: [b], heal: [c]}}, client: {outcome: [{fail: false, leader: none, node: none}, ...]}}";
     let mut files = Vec::from(
         [unshipped, super::SYSTEM].map(|text| (repository("system.yaml"), text.to_owned())),
     );
     for folder in std::fs::read_dir(repository("playbooks")).unwrap() {
         let folder = folder.unwrap().path();
-        for suffix in [".yaml", "-tls.yaml"] {
+        for suffix in [".yaml", "-tls.yaml", "-cluster.yaml"] {
             let file = folder.join(format!("{}{suffix}", folder.file_name().unwrap().display()));
             files.extend(file.exists().then(|| (file.clone(), read(&file))));
         }
@@ -155,7 +155,11 @@ fn a_misspelled_variable_is_refused_in_every_key_of_the_schema() {
     files[2..].sort();
     let mut cases = BTreeMap::new();
     for (file, text) in files {
-        let whole = merged(&file, text).unwrap();
+        let mut whole = merged(&file, text).unwrap();
+        // A section that is switched off is not checked.
+        if whole["groups"]["when"].is_string() {
+            whole["parameters"]["groups"] = 2.into();
+        }
         for (name, site) in sites(&whole) {
             cases
                 .entry(name)

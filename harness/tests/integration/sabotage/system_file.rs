@@ -29,6 +29,9 @@ fn damages() -> Vec<(String, Damage)> {
         let mut add = |how: &str, pointer: &str, value: Value, is_evident| {
             let (keys, mut file) = (keys.clone(), whole.clone());
             *file.pointer_mut(pointer).unwrap() = value;
+            if keys.starts_with("groups.") {
+                file["parameters"]["groups"] = 2.into();
+            }
             all.push((
                 format!("{keys} {how}"),
                 Damage {
@@ -41,6 +44,8 @@ fn damages() -> Vec<(String, Damage)> {
         // A healthy cluster gives no occasion for these.
         let is_used = !is_in(&["client.", "members."]) || is_in(&["members.view"]);
         match site.kind {
+            // These get no response, so their mistakes show before a run.
+            _ if ["groups.when", "groups.slot"].contains(&&*keys) => {}
             Kind::Expression if !is_in(&["daemon.", "client.retries", "client.session"]) => {
                 add(
                     "fails",
@@ -77,7 +82,7 @@ fn damages() -> Vec<(String, Damage)> {
                 }
             }
             Kind::Template if last == "from" => {
-                add("fails", &site.pointer, json!("./saboteur"), true)
+                add("fails", &site.pointer, json!("./saboteur"), true);
             }
             Kind::Program => {
                 add("fails", parent, json!(["false"]), true);
@@ -122,7 +127,7 @@ fn try_names_each_mistake() {
     cases.retain(|(_, damage)| damage.is_evident);
     check_cases(cases, 2, |damage| {
         let output = damage.lab().ordeal("try system.yaml --json").attempt();
-        let mut complaints = output.stderr.clone();
+        let mut complaints = output.text();
         if let Ok(Value::Array(rows)) = serde_json::from_str(&output.stdout) {
             complaints = rows
                 .iter()

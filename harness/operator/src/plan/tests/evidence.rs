@@ -491,7 +491,7 @@ fn a_live_backup_needs_no_spare_voter_but_a_node_that_is_up_to_date() {
             .voters
             .iter()
             .map(|voter| (voter.clone(), "full".into()))
-            .collect()
+            .collect();
     });
     assert_eq!(backup(full, true, None), from("n2"));
 }

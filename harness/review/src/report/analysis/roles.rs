@@ -64,7 +64,7 @@ impl fmt::Display for Seen {
             Self::Steady(role) => f.write_str(role),
             Self::Last(role) => write!(f, "last seen as {role}"),
             Self::Changing(before, after) => {
-                write!(f, "role uncertain: {before} before, {after} after")
+                write!(f, "{before} before it, {after} after it")
             }
         }
     }

@@ -275,7 +275,10 @@ fn figures(timeline: &Timeline) -> Vec<Figure> {
     let answered = (1_000 * (total.ok + conditions_false) / total.total().max(1)) as f64 / 10.0;
     let rate = timeline.headline().throughput;
     let (outage_ns, since) = match timeline.outage_ns {
-        Some((start, end)) => (end - start, format!("from {}", moment_ns(start))),
+        Some((start, end)) => (
+            end - start,
+            format!("of all operations, from {}", moment_ns(start)),
+        ),
         None => (0, String::new()),
     };
     let mut problems = format!("{} fail, {} info", count(total.fail), count(total.info));

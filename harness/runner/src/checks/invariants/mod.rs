@@ -15,7 +15,7 @@ use futures::future::join_all;
 use ordeal_checker::Verdict;
 use ordeal_control::names;
 use ordeal_store::verdict::{INVARIANTS, Property};
-use ordeal_system::RaftProbe;
+use ordeal_system::{Probes, RaftProbe};
 use tokio::task::JoinSet;
 
 use crate::ending::{Cause, Ending};
@@ -41,13 +41,14 @@ struct Observed {
 /// system has no Raft state.
 pub(crate) async fn start(
     plan: &Plan,
+    probes: &Arc<Probes>,
     recorder: &Arc<Recorder>,
     ending: &Ending,
 ) -> anyhow::Result<Option<Monitor<Property>>> {
     let observed = Arc::<Mutex<Observed>>::default();
     let mut pollers = Vec::new();
     for node in &plan.system.nodes {
-        let Some(probe) = RaftProbe::new(&plan.system, node).map_err(anyhow::Error::msg)? else {
+        let Some(probe) = RaftProbe::new(probes, node).map_err(anyhow::Error::msg)? else {
             return Ok(None);
         };
         pollers.push(Poller {

@@ -1,9 +1,11 @@
 //! Progress: a cluster that could serve takes writes.
 //!
-//! A *stall* is a time in which a majority of the voters ran on working disks and reached each other, clients asked
-//! these nodes, and no write succeeded. A single key stalls if its writes fail while nothing is in the way of any node.
+//! A *stall* is a time in which a majority of a group's voters ran on working disks and reached each other, clients asked
+//! these nodes, and none of the group's writes succeeded.
+//! A single key stalls if its writes fail while nothing is in the way of any node.
 //! Time in which Ordeal could not reach the hosts, or it or the nodes waited for a processor, does not count.
 
+mod doubts;
 mod model;
 mod search;
 #[cfg(test)]
@@ -19,12 +21,13 @@ use ordeal_playbook::{Availability, While};
 use ordeal_store::record::Membership;
 use ordeal_store::verdict::{
     AVAILABILITY, DaemonExit, FaultRecord, Incident, NodeEvidence, PROGRESS, Property,
-    PropertyKind, Stall, Violation,
+    PropertyKind, Stall, StallDoubt, Violation,
 };
-use ordeal_system::System;
+use ordeal_system::{Layout, System};
 
 use crate::monitors::contact::{Contact, Contacts};
-use crate::tally::silences::{Silence, Silences};
+use crate::tally::silences::{Scope, Silence, Silences};
+use crate::tally::{Counts, KeyGroups};
 use model::{ClusterModel, Obstacle, overlap};
 use search::Quorum;
 
@@ -40,6 +43,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) faults: &'a [FaultRecord],
     pub(crate) exits: &'a [DaemonExit],
     pub(crate) members: &'a [Membership],
+    pub(crate) layouts: &'a [(u64, Layout)],
+    pub(crate) groups: &'a KeyGroups,
     pub(crate) contacts: &'a Contacts,
     pub(crate) silences: &'a Silences,
 }
@@ -56,48 +61,108 @@ pub(crate) fn find(facts: &Facts<'_>, promise: Option<&Availability>) -> Vec<Sta
         .extend(blind.map(|it| (it, Obstacle::Unknown)));
     let promises = &system.definition.promises;
     let usual = promises.available_within.map_or(LONG, |it| it.0);
-    let limit_ns = |is_promised: fn(&&Availability) -> bool| {
-        promise
-            .filter(is_promised)
-            .map_or(usual, |it| it.within.0)
-            .as_nanos() as u64
+    let limit_ns = |is_always_promised: bool| {
+        let stated = promise.filter(|it| is_always_promised || it.during.is_some());
+        stated.map_or(usual, |it| it.within.0).as_nanos() as u64
     };
-    let stall = |silence: &Silence, key: Option<&str>, quorum, limit_ns| {
+    let stall_in = |within: &ClusterModel, silence: &Silence, quorum, limit_ns| {
         let longest =
-            (silence.length_ns() > limit_ns).then(|| search::longest(&model, silence, quorum));
+            (silence.length_ns() > limit_ns).then(|| search::longest(within, silence, quorum));
         let (period, nodes) = longest
             .flatten()
             .filter(|(it, _)| it.end - it.start > limit_ns)?;
-        Some(facts.stall(silence, key, period, &Vec::from_iter(nodes)))
+        Some(Stall {
+            is_undisturbed: model.whole(&period).is_some(),
+            ..facts.stall(silence, period, &Vec::from_iter(nodes))
+        })
     };
-    let quorum = if promises.fails_over == Some(false) {
-        Quorum::All
-    } else {
-        Quorum::Majority
+    let during = promise.and_then(|it| it.during);
+    let fails_over = during.map_or(promises.fails_over != Some(false), |it| {
+        it == While::Majority
+    });
+    let quorum = |has_majority| {
+        if has_majority {
+            Quorum::Majority
+        } else {
+            Quorum::All
+        }
     };
-    let of_all = silences
+    let of_cluster = quorum(fails_over && !system.definition.is_sharded());
+    let of_cluster = silences
+        .cluster
         .writes
         .all()
-        .filter_map(|it| stall(it, None, quorum, limit_ns(|it| it.during.is_some())));
-    let mut stalls: Vec<Stall> = of_all.collect();
-    for (key, silence) in silences.of_keys() {
-        let Some(found) = stall(silence, Some(key), Quorum::All, limit_ns(|_| true)) else {
-            continue;
-        };
-        // One key stands for the others. If all writes have failed meanwhile, the key is not the cause.
+        .filter_map(|it| stall_in(&model, it, of_cluster, limit_ns(false)));
+    let mut stalls: Vec<Stall> = of_cluster.collect();
+    // One group or key stands for the others that stall at the same time.
+    let is_new = |stalls: &[Stall], found: &Stall| {
         let period = found.from_ns..found.until_ns;
-        let covers = |it: &Silence| 2 * shared_ns(&it.period, &period) > period.end - period.start;
-        if !stalls
+        !stalls
             .iter()
             .any(|it| overlap(&(it.from_ns..it.until_ns), &period))
-            && !silences.writes.all().any(covers)
-        {
-            stalls.push(found);
+    };
+    for (number, scope) in &silences.groups {
+        let name = facts.groups.name(*number);
+        let own = model.of_group(system, name, facts.layouts);
+        for silence in scope.writes.all() {
+            let undisturbed = stall_in(&model, silence, Quorum::All, limit_ns(true));
+            let longest = stall_in(&own, silence, quorum(fails_over), limit_ns(false));
+            // The older form of a promise covers only the first of these.
+            let found = match promise {
+                Some(promise) if promise.during.is_none() => undisturbed.or(longest),
+                _ => longest,
+            };
+            let group = Some(name.to_owned());
+            let found = found.filter(|it| is_new(&stalls, it));
+            stalls.extend(found.map(|it| Stall { group, ..it }));
+        }
+    }
+    for (key, silence) in silences.of_keys() {
+        let Some(found) = stall_in(&model, silence, Quorum::All, limit_ns(true)) else {
+            continue;
+        };
+        // If all writes have failed meanwhile, the key is not the cause.
+        let period = found.from_ns..found.until_ns;
+        let covers = |it: &Silence| 2 * shared_ns(&it.period, &period) > period.end - period.start;
+        if is_new(&stalls, &found) && !silences.cluster.writes.all().any(covers) {
+            let key = Some(key.to_owned());
+            stalls.push(Stall { key, ..found });
         }
     }
     stalls.sort_by_key(|it| it.from_ns);
     stalls.truncate(STALLS_MAX);
+    if stalls.is_empty() && during == Some(While::Majority) {
+        stalls.extend(doubts::first(facts, &model, limit_ns(false)));
+    }
     stalls
+}
+
+/// True if the cluster, or one of its groups, has taken no write in a period that ends now, and could take one now.
+pub(crate) fn is_under_way(
+    system: &System,
+    faults: &[FaultRecord],
+    counts: &Counts,
+    period: &Range<u64>,
+) -> bool {
+    let Counts {
+        silences, groups, ..
+    } = counts;
+    let definition = &system.definition;
+    // If even a timeout would have come by now, the clients have stopped asking.
+    let patience = definition.client.timeout.0 + Duration::from_secs(1);
+    let asked_ns = period.end.saturating_sub(patience.as_nanos() as u64);
+    let is_silent = |scope: &Scope| scope.writes.is_silent_since(period.start, asked_ns);
+    let (now, all) = (
+        period.end..period.end + 1,
+        (0..system.nodes.len()).collect(),
+    );
+    let could_serve = |model: &ClusterModel| model.majority(&now, &all).is_some();
+    let model = ClusterModel::new(system, faults, &[], &[]);
+    let layouts = [(0, groups.layout.clone())];
+    let mut silent = silences.groups.iter().filter(|(_, it)| is_silent(it));
+    (is_silent(&silences.cluster) && !definition.is_sharded() && could_serve(&model))
+        || silent
+            .any(|(number, _)| could_serve(&model.of_group(system, groups.name(*number), &layouts)))
 }
 
 fn shared_ns(one: &Range<u64>, other: &Range<u64>) -> u64 {
@@ -132,13 +197,7 @@ pub(crate) fn blind_periods(contacts: &Contacts, faults: &[FaultRecord]) -> Vec<
 }
 
 impl Facts<'_> {
-    fn stall(
-        &self,
-        silence: &Silence,
-        key: Option<&str>,
-        period: Range<u64>,
-        nodes: &[usize],
-    ) -> Stall {
+    fn stall(&self, silence: &Silence, period: Range<u64>, nodes: &[usize]) -> Stall {
         let (mut starved_ns, mut measured_ns, mut run_ms) = (0, 0, 0);
         for (during, contact) in self.contacts.iter().filter(|it| overlap(&it.0, &period)) {
             match contact {
@@ -158,7 +217,10 @@ impl Facts<'_> {
                 .iter()
                 .map(|it| self.system.nodes[*it].name.clone())
                 .collect(),
-            key: key.map(str::to_owned),
+            key: None,
+            group: None,
+            is_undisturbed: false,
+            doubt: None,
             has_ended: !silence.is_open,
             errors: silence.errors.clone(),
             processor_share: (measured_ns > 0).then(|| run_ms as f64 * 1e6 / measured_ns as f64),
@@ -169,20 +231,29 @@ impl Facts<'_> {
 /// What a node has logged from a time on.
 pub(crate) type Logs<'a> = &'a dyn Fn(&str, u64) -> Vec<String>;
 
-/// True if a promise covers a stall. The older form covers the time without faults, in which keys are judged.
+/// True if a promise covers a stall. The older form covers the time without faults, in which groups and keys are judged.
 pub(crate) fn is_promised(stall: &Stall, promise: Option<&Availability>) -> bool {
-    promise.is_some_and(|it| it.during == Some(While::Majority) || stall.key.is_some())
+    let is_partial = stall.key.is_some() || stall.group.is_some();
+    promise.is_some_and(|it| it.during.is_some() || (is_partial && stall.is_undisturbed))
 }
 
 /// The property of a promise. `stalls` are those that it covers.
 pub(crate) fn judge(promise: &Availability, stalls: &[&Stall], logs: Logs<'_>) -> Property {
-    let is_proven = |it: &&&Stall| u128::from(it.counted_ns()) > promise.within.0.as_nanos();
+    let is_proven = |it: &&&Stall| {
+        it.doubt.is_none() && u128::from(it.counted_ns()) > promise.within.0.as_nanos()
+    };
     let Some(stall) = stalls.iter().find(is_proven) else {
         let reason = stalls.first().map(|it| {
-            format!(
-                "{}; but the machine was overloaded for much of that time",
-                summary(it)
-            )
+            let doubt = match it.doubt {
+                None => "the machine was overloaded for much of that time",
+                Some(StallDoubt::NotAsked) => {
+                    "the clients did not keep asking each of these nodes; add clients or raise their `rate`"
+                }
+                Some(StallDoubt::GroupOfKey) => {
+                    "it is not known which nodes have that key; add or correct `groups.slot` in the system file"
+                }
+            };
+            format!("{}; but {doubt}", summary(it))
         });
         let mut property = Property::new(
             AVAILABILITY,
@@ -193,7 +264,7 @@ pub(crate) fn judge(promise: &Availability, stalls: &[&Stall], logs: Logs<'_>) -
             },
             reason,
         );
-        property.is_due_to_load = !stalls.is_empty();
+        property.is_due_to_load = stalls.iter().any(|it| it.doubt.is_none());
         return property;
     };
     let description = format!("{}; at most {} is promised", summary(stall), promise.within);
@@ -220,9 +291,10 @@ pub(crate) fn report(stalls: &[&Stall], logs: Logs<'_>) -> Option<Property> {
     property.kind = PropertyKind::Progress;
     let evidence = evidence(stall, summary(stall), logs);
     let incident = Incident {
-        behaviour: match stall.key {
-            Some(_) => "takes no writes of a key although all nodes run".into(),
-            None => "takes no writes although it could".into(),
+        behaviour: match (&stall.key, &stall.group) {
+            (Some(_), _) => "takes no writes of a key although all nodes run".into(),
+            (None, Some(_)) => "takes no writes in a group although it could".into(),
+            (None, None) => "takes no writes although it could".into(),
         },
         error: None,
         is_own_error: false,
@@ -241,11 +313,11 @@ pub(crate) fn report(stalls: &[&Stall], logs: Logs<'_>) -> Option<Property> {
 
 fn summary(stall: &Stall) -> String {
     let [from, until] = [stall.from_ns, stall.until_ns].map(|it| it as f64 / 1e9);
-    let key = stall
-        .key
-        .as_ref()
-        .map(|it| format!(" of the key {it:?}"))
-        .unwrap_or_default();
+    let scope = match (&stall.key, &stall.group) {
+        (Some(key), _) => format!(" of the key {key:?}"),
+        (None, Some(group)) => format!(" of the group {group}"),
+        (None, None) => String::new(),
+    };
     let state = match &stall.nodes[..] {
         [only] => format!("{only} was running"),
         nodes => format!(
@@ -254,7 +326,7 @@ fn summary(stall: &Stall) -> String {
         ),
     };
     format!(
-        "no write{key} succeeded for at least {:.1} s, from {from:.1} s to {until:.1} s, although {state}",
+        "no write{scope} succeeded for at least {:.1} s, from {from:.1} s to {until:.1} s, although {state}",
         until - from
     )
 }

@@ -9,7 +9,7 @@ use std::ops::Range;
 use ordeal_nemesis::{Fault, Strain};
 use ordeal_store::record::Membership;
 use ordeal_store::verdict::{DaemonExit, FaultRecord};
-use ordeal_system::System;
+use ordeal_system::{Layout, System};
 
 /// Nodes are given by their indexes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,11 +22,48 @@ pub(super) enum Obstacle {
     Unknown,
 }
 
-#[derive(Debug, Default)]
+/// A group can serve if a majority of its nodes and a majority of its electors, if it has any, reach each other.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Voters {
+    pub(super) nodes: BTreeSet<usize>,
+    pub(super) electors: BTreeSet<usize>,
+}
+
+impl FromIterator<usize> for Voters {
+    fn from_iter<T: IntoIterator<Item = usize>>(nodes: T) -> Voters {
+        Voters {
+            nodes: nodes.into_iter().collect(),
+            electors: BTreeSet::new(),
+        }
+    }
+}
+
+/// The nodes that belong to a set throughout a period, and how many of them are a majority of it at any time.
+struct Majority {
+    nodes: BTreeSet<usize>,
+    needed: usize,
+}
+
+impl Majority {
+    fn of<'a>(mut sets: impl Iterator<Item = &'a BTreeSet<usize>>) -> Option<Majority> {
+        let half = |set: &BTreeSet<usize>| set.len() / 2 + usize::from(!set.is_empty());
+        let first = sets.next()?;
+        let (nodes, needed) = sets.fold((first.clone(), half(first)), |(nodes, needed), set| {
+            (&nodes & set, needed.max(half(set)))
+        });
+        Some(Majority { nodes, needed })
+    }
+
+    fn is_among(&self, nodes: &BTreeSet<usize>) -> bool {
+        self.nodes.intersection(nodes).count() >= self.needed
+    }
+}
+
+#[derive(Debug, Clone, Default)]
 pub(super) struct ClusterModel {
     pub(super) obstacles: Vec<(Range<u64>, Obstacle)>,
-    /// The voters from each time on, in order. The first time is 0.
-    pub(super) voters: Vec<(u64, BTreeSet<usize>)>,
+    /// The voters from each time on, in order. The first also hold before their time.
+    pub(super) voters: Vec<(u64, Voters)>,
     /// The nodes that take no clients, but that the others may need, such as a coordinator.
     pub(super) supporting: BTreeSet<usize>,
 }
@@ -90,8 +127,10 @@ impl ClusterModel {
             let needs_restart = system.definition.promises.restart_after_disk_error;
             match (fault.strain(), fault.fault()) {
                 (Strain::Operator | Strain::Undeclared, _) => add(u64::MAX, Obstacle::Unknown),
-                // A change of members may be left halfway, and a daemon may stop long after it was told to.
-                _ if !fault.is_effective() && fault.chore().is_none() => {
+                // A change of members or a migration may be left halfway, and a daemon may stop long after it was told to.
+                _ if !fault.is_effective()
+                    && (fault.chore().is_none() || system.definition.is_sharded()) =>
+                {
                     add(u64::MAX, Obstacle::Unknown);
                 }
                 (Strain::Damage | Strain::FalseSync, _) => {
@@ -121,6 +160,32 @@ impl ClusterModel {
         model
     }
 
+    /// The same cluster with the voters of one group, as its nodes have reported them.
+    pub(super) fn of_group(&self, system: &System, name: &str, layouts: &[(u64, Layout)]) -> Self {
+        let indexes = |names: &[String]| {
+            let all = 0..system.nodes.len();
+            all.filter(|at| names.contains(&system.nodes[*at].name))
+                .collect()
+        };
+        let reported = layouts.iter().filter_map(|(time_ns, layout)| {
+            let group = layout.named(name).filter(|it| !it.nodes.is_empty())?;
+            let voters = Voters {
+                nodes: indexes(&group.nodes),
+                electors: indexes(&group.electors),
+            };
+            Some((*time_ns, voters))
+        });
+        let voters = reported.collect::<Vec<_>>();
+        ClusterModel {
+            voters: if voters.is_empty() {
+                self.voters.clone()
+            } else {
+                voters
+            },
+            ..self.clone()
+        }
+    }
+
     /// The times at which anything changes.
     pub(super) fn changes(&self) -> impl Iterator<Item = u64> {
         let edges = self
@@ -137,24 +202,28 @@ impl ClusterModel {
             .map(|it| it.1)
     }
 
-    fn configurations_in(
-        &self,
-        period: &Range<u64>,
-    ) -> impl Iterator<Item = &BTreeSet<usize>> + Clone {
+    fn configurations_in(&self, period: &Range<u64>) -> impl Iterator<Item = &Voters> + Clone {
         let first = self
             .voters
             .iter()
             .rposition(|it| it.0 <= period.start)
             .unwrap_or(0);
-        self.voters[first..]
-            .iter()
-            .take_while(move |it| it.0 < period.end)
+        let later = self.voters[first + 1..].iter();
+        let later = later.take_while(move |it| it.0 < period.end);
+        self.voters
+            .get(first)
+            .into_iter()
+            .chain(later)
             .map(|it| &it.1)
     }
 
     /// All voters, if nothing is in the way of any node throughout a period.
     pub(super) fn whole(&self, period: &Range<u64>) -> Option<BTreeSet<usize>> {
-        let voters: BTreeSet<usize> = self.configurations_in(period).flatten().copied().collect();
+        let voters: BTreeSet<usize> = self
+            .configurations_in(period)
+            .flat_map(|it| &it.nodes)
+            .copied()
+            .collect();
         let matters = |node: &usize| voters.contains(node) || self.supporting.contains(node);
         let is_in_the_way = |obstacle| match obstacle {
             Obstacle::Down(node) => matters(&node),
@@ -164,15 +233,19 @@ impl ClusterModel {
         (!self.obstacles_in(period).any(is_in_the_way)).then(|| voters.clone())
     }
 
-    /// A majority of the voters among `candidates` that run and reach each other throughout a period.
+    /// A majority of the voters among those that were `asked`, and of the electors, that run and reach each other
+    /// throughout a period.
     pub(super) fn majority(
         &self,
         period: &Range<u64>,
-        mut candidates: BTreeSet<usize>,
+        asked: &BTreeSet<usize>,
     ) -> Option<BTreeSet<usize>> {
         let configurations = self.configurations_in(period);
-        candidates.retain(|node| configurations.clone().all(|it| it.contains(node)));
-        let needed = configurations.map(|it| it.len() / 2 + 1).max()?;
+        let mut voters = Majority::of(configurations.clone().map(|it| &it.nodes))?;
+        voters.nodes = &voters.nodes & asked;
+        voters.needed = voters.needed.max(1);
+        let electors = Majority::of(configurations.map(|it| &it.electors))?;
+        let mut candidates = &voters.nodes | &electors.nodes;
         let supports = |node| self.supporting.contains(&node);
         let mut cuts = Vec::new();
         for obstacle in self.obstacles_in(period) {
@@ -187,18 +260,20 @@ impl ClusterModel {
                 Obstacle::Cut(one, other) => cuts.push([one, other]),
             }
         }
-        connected(candidates, &cuts, needed)
+        connected(candidates, &cuts, &|it| {
+            voters.is_among(it) && electors.is_among(it)
+        })
     }
 }
 
-/// At least `needed` nodes without a cut between them. The node with the most cuts either goes, or all those that it is
+/// Enough nodes without a cut between them. The node with the most cuts either goes, or all those that it is
 /// cut off from do. Partitions cut many links of a node, so few branches stay large enough.
 fn connected(
     nodes: BTreeSet<usize>,
     cuts: &[[usize; 2]],
-    needed: usize,
+    are_enough: &dyn Fn(&BTreeSet<usize>) -> bool,
 ) -> Option<BTreeSet<usize>> {
-    if nodes.len() < needed {
+    if !are_enough(&nodes) {
         return None;
     }
     let cuts: Vec<[usize; 2]> = cuts
@@ -213,7 +288,7 @@ fn connected(
     };
     let mut without_it = nodes.clone();
     without_it.remove(&worst);
-    connected(without_it, &cuts, needed).or_else(|| {
+    connected(without_it, &cuts, are_enough).or_else(|| {
         let mut with_it = nodes;
         for node in cuts
             .iter()
@@ -223,6 +298,6 @@ fn connected(
         {
             with_it.remove(node);
         }
-        connected(with_it, &cuts, needed)
+        connected(with_it, &cuts, are_enough)
     })
 }

@@ -39,7 +39,7 @@ pub(super) fn longest(
             .filter(|(_, periods)| periods.iter().any(covers));
         let asked: BTreeSet<usize> = asked.map(|(node, _)| *node).collect();
         match quorum {
-            Quorum::Majority => model.majority(period, asked),
+            Quorum::Majority => model.majority(period, &asked),
             Quorum::All => model
                 .whole(period)
                 .filter(|voters| !voters.is_disjoint(&asked)),

@@ -7,7 +7,7 @@ use rand::RngExt;
 
 use super::*;
 use crate::plan::Plan;
-use crate::tally::silences::tests::{SECOND, silences};
+use crate::tally::silences::tests::{SECOND, silences, silences_of};
 
 /// A fault from 2 s to 16 s. A partition drops the packets of each pair's second node on the first.
 fn fault(text: &str, targets: &[&str], cuts: &[(&str, &str)]) -> FaultRecord {
@@ -27,6 +27,7 @@ fn promise(during: Option<While>) -> Availability {
         within: Span::seconds(10),
         despite: Vec::new(),
         during,
+        hold_faults: false,
     }
 }
 
@@ -37,8 +38,8 @@ fn stalls_of(
     fails_over: bool,
 ) -> Vec<Stall> {
     let folder = tempfile::tempdir().unwrap();
-    let system =
-        format!("{{extends: raft-node, name: mine, promises: {{fails_over: {fails_over}}}}}");
+    // The playbook's promise takes precedence.
+    let system = "{extends: raft-node, name: mine, promises: {fails_over: false}}";
     std::fs::write(folder.path().join("mine.yaml"), system).unwrap();
     let source = Source {
         file: folder.path().join("x.yaml"),
@@ -50,10 +51,22 @@ fn stalls_of(
         faults,
         exits: &[],
         members: &[],
+        layouts: &[],
+        groups: &KeyGroups::default(),
         contacts,
         silences: &silences(&clients),
     };
-    find(&facts, Some(&promise(Some(While::Majority))))
+    let during = if fails_over {
+        While::Majority
+    } else {
+        While::All
+    };
+    find(&facts, Some(&promise(Some(during))))
+}
+
+fn verdict_of(stalls: &[Stall]) -> Verdict {
+    let promise = promise(Some(While::Majority));
+    judge(&promise, &Vec::from_iter(stalls), &|_, _| Vec::new()).verdict
 }
 
 const FAILING: &str = "++--------------++";
@@ -96,13 +109,21 @@ fn a_silence_is_a_stall_only_if_a_majority_could_serve() {
 }
 
 #[test]
-fn a_cluster_does_not_stall_if_a_write_succeeds_or_its_majority_is_not_asked() {
+fn a_write_ends_an_outage_and_a_node_that_is_not_asked_leaves_it_unknown() {
     let kill = [fault("kill: one", &["n1"], &[])];
-    for other in ["++------+-------++", "++              ++"] {
-        assert_eq!(
-            stalls_of([FAILING, FAILING, other], &kill, &Vec::new(), true),
-            []
-        );
+    let idle = "++              ++";
+    for (clients, expected) in [
+        ([FAILING; 3], Verdict::Invalid),
+        ([FAILING, FAILING, "++------+-------++"], Verdict::Valid),
+        ([FAILING, FAILING, idle], Verdict::Unknown),
+        (
+            [idle, "++-------       ++", "++       -------++"],
+            Verdict::Unknown,
+        ),
+        (["++-            -++"; 3], Verdict::Valid),
+    ] {
+        let stalls = stalls_of(clients, &kill, &Vec::new(), true);
+        assert_eq!(verdict_of(&stalls), expected, "{clients:?}");
     }
 }
 
@@ -113,15 +134,88 @@ fn one_key_can_stall_while_the_others_take_writes() {
     assert_eq!(stalls[0].key.as_deref(), Some("b"));
     assert!(is_promised(&stalls[0], Some(&promise(None))));
     // The key may be on that node alone.
-    assert_eq!(
-        stalls_of(
+    for (killed, expected) in [
+        (&["n1"][..], Verdict::Unknown),
+        (&["n1", "n2"], Verdict::Valid),
+    ] {
+        let stalls = stalls_of(
             clients,
-            &[fault("kill: one", &["n1"], &[])],
+            &[fault("kill: one", killed, &[])],
             &Vec::new(),
-            true
-        ),
-        []
-    );
+            true,
+        );
+        assert_eq!(verdict_of(&stalls), expected, "{killed:?}");
+    }
+}
+
+#[test]
+fn a_shard_stalls_only_while_its_own_nodes_and_most_electors_could_serve() {
+    let folder = tempfile::tempdir().unwrap();
+    let source = Source {
+        file: folder.path().join("x.yaml"),
+        text: "{name: x, system: valkey-cluster, nodes: 6, workloads: [{kind: set}]}".into(),
+    };
+    let plan = Plan::of(ordeal_playbook::parse(source).unwrap(), 1).unwrap();
+    let mut layout = Layout::default();
+    let names = |text: &str| text.split(' ').map(str::to_owned).collect();
+    for (name, nodes) in [("1", "n1 n4"), ("2", "n2 n5")] {
+        let mut group = ordeal_system::Group::default();
+        (group.name, group.nodes, group.electors) = (name.into(), names(nodes), names("n1 n2 n3"));
+        layout.groups.push(group);
+    }
+    for (killed, expected) in [
+        (&["n6"][..], Some("n1 n2 n3 n5")),
+        (&["n3", "n4", "n6"], Some("n1 n2 n5")),
+        (&["n5"], None),
+        (&["n1", "n3"], None),
+    ] {
+        let facts = Facts {
+            system: &plan.system,
+            faults: &[fault("kill: one", killed, &[])],
+            exits: &[],
+            members: &[],
+            layouts: &[(0, layout.clone())],
+            groups: &KeyGroups::named(&["1", "2"]),
+            contacts: &Vec::new(),
+            silences: &silences_of(&["++bbbbbbbbbbbbbb++"; 6], true),
+        };
+        let stalls = find(&facts, Some(&promise(Some(While::Majority))));
+        let found = stalls.first().map(|it| it.nodes.join(" "));
+        assert_eq!(found.as_deref(), expected, "{killed:?}");
+        // Without the group of each key, the same outage is only noticed while all groups could serve.
+        let unplaced = Facts {
+            silences: &silences(&["++bbbbbbbbbbbbbb++"; 6]),
+            ..facts
+        };
+        let doubted = find(&unplaced, Some(&promise(Some(While::Majority))));
+        let is_doubted = verdict_of(&doubted) == Verdict::Unknown;
+        assert_eq!(is_doubted, killed == ["n6"], "{killed:?}");
+        for stall in stalls {
+            assert_eq!(stall.group.as_deref(), Some("2"));
+            assert!(!is_promised(&stall, Some(&promise(None))));
+        }
+    }
+}
+
+#[test]
+fn a_fault_is_only_held_while_clients_ask_a_majority_in_vain() {
+    let source = Source {
+        file: "x.yaml".into(),
+        text: "{name: x, system: raft-node, nodes: 3, workloads: [{kind: register}]}".into(),
+    };
+    let plan = Plan::of(ordeal_playbook::parse(source).unwrap(), 1).unwrap();
+    for (clients, killed, expected) in [
+        ("++------", &["n1"][..], true),
+        ("++------", &["n1", "n2"], false),
+        ("++-----+", &["n1"], false),
+        ("++      ", &["n1"], false),
+    ] {
+        let mut counts = Counts::default();
+        counts.silences = silences(&[clients; 3]);
+        let faults = [fault("kill: one", killed, &[])];
+        let is_held = is_under_way(&plan.system, &faults, &counts, &(6 * SECOND..8 * SECOND));
+        assert_eq!(is_held, expected, "{clients} {killed:?}");
+    }
 }
 
 #[test]
@@ -133,12 +227,7 @@ fn the_harnesss_own_trouble_never_counts_against_the_system() {
             &vec![(4 * SECOND..12 * SECOND, contact)],
             true,
         );
-        judge(
-            &promise(Some(While::Majority)),
-            &Vec::from_iter(&stalls),
-            &|_, _| Vec::new(),
-        )
-        .verdict
+        verdict_of(&stalls)
     };
     assert_eq!(
         verdict(Contact::Good { run_ms: vec![0; 3] }),
@@ -153,17 +242,20 @@ fn the_harnesss_own_trouble_never_counts_against_the_system() {
     );
 }
 
-/// Tries every set of nodes at every tick.
+/// Tries every set of voters with every set of electors at every tick.
 fn longest_by_brute_force(model: &ClusterModel, silence: &Silence, nodes: usize) -> u64 {
-    let serves = |set: &BTreeSet<usize>, tick: u64| {
+    let serves = |own: &BTreeSet<usize>, electors: &BTreeSet<usize>, tick: u64| {
         let voters = &model.voters.iter().rfind(|it| it.0 <= tick).unwrap().1;
-        let is_needed = |node| set.contains(&node) || model.supporting.contains(&node);
+        let is_needed = |node| {
+            own.contains(&node) || electors.contains(&node) || model.supporting.contains(&node)
+        };
         let mut active = model.obstacles.iter().filter(|it| it.0.contains(&tick));
-        set.is_subset(voters)
-            && 2 * set.len() > voters.len()
-            && set
-                .iter()
-                .all(|node| silence.asked[node].iter().any(|it| it.contains(&tick)))
+        let is_asked = |node: &usize| silence.asked[node].iter().any(|it| it.contains(&tick));
+        own.is_subset(&voters.nodes)
+            && 2 * own.len() > voters.nodes.len()
+            && own.iter().all(is_asked)
+            && electors.is_subset(&voters.electors)
+            && (2 * electors.len() > voters.electors.len() || voters.electors.is_empty())
             && active.all(|(_, obstacle)| match *obstacle {
                 Obstacle::Down(node) => !is_needed(node),
                 Obstacle::Cut(one, other) => !(is_needed(one) && is_needed(other)),
@@ -171,10 +263,17 @@ fn longest_by_brute_force(model: &ClusterModel, silence: &Silence, nodes: usize)
             })
     };
     let mut longest = 0;
-    for bits in 0..1 << nodes {
-        let (set, mut length) = ((0..nodes).filter(|it| bits >> it & 1 == 1).collect(), 0);
+    let has_electors = model.voters.iter().any(|it| !it.1.electors.is_empty());
+    for bits in 0..1 << (nodes + if has_electors { nodes } else { 0 }) {
+        let set = |bits: u32| (0..nodes).filter(|it| bits >> it & 1 == 1).collect();
+        let (own, electors) = (set(bits), set(bits >> nodes));
+        let mut length = 0;
         for tick in silence.period.clone() {
-            length = if serves(&set, tick) { length + 1 } else { 0 };
+            length = if serves(&own, &electors, tick) {
+                length + 1
+            } else {
+                0
+            };
             longest = longest.max(length);
         }
     }
@@ -199,6 +298,14 @@ fn the_search_agrees_with_brute_force_on_random_schedules() {
         if random.random_bool(0.3) {
             let voters = (0..nodes).filter(|_| random.random_bool(0.8)).collect();
             model.voters.push((random.random_range(1..TICKS), voters));
+        }
+        if nodes <= 4 && random.random_bool(0.5) {
+            for (_, voters) in &mut model.voters {
+                voters.nodes.retain(|_| random.random_bool(0.7));
+                voters.electors = (0..nodes)
+                    .filter(|it| *it == 0 || random.random_bool(0.7))
+                    .collect();
+            }
         }
         for _ in 0..random.random_range(0..10) {
             let [one, other] = [(); 2].map(|()| random.random_range(0..=nodes));
@@ -231,5 +338,5 @@ fn the_search_agrees_with_brute_force_on_random_schedules() {
         );
         found += u32::from((1..TICKS).contains(&longest));
     }
-    assert!(found > 300, "{found}");
+    assert!(found > 250, "{found}");
 }

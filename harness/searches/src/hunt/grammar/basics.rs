@@ -68,7 +68,7 @@ impl Grammar {
             } else {
                 when.from = Some(Cue::Recovery);
             }
-            let crash = template.on(&Target::All, &node_names(1, &[]), random)?;
+            let crash = template.on(&Target::All, &node_names(1, &self.hosts), random)?;
             entries.push(FaultEntry::new(crash, when));
         }
         let mut draft = self.variants[0].with_name(NAME);
@@ -94,7 +94,11 @@ impl Grammar {
         let mut draft = self.variants[0].with_name(NAME);
         draft.seed = draft.seed.wrapping_add(number as u64);
         draft.playbook.time.before = Span::seconds(6);
-        let mut fault = template.on(&Target::One, &node_names(self.usual_size(), &[]), random)?;
+        let mut fault = template.on(
+            &Target::One,
+            &node_names(self.usual_size(), &self.hosts),
+            random,
+        )?;
         // No system survives damage to all its nodes in turn.
         if let Fault::Damage(damage) = &mut fault
             && matches!(damage.on, Target::One | Target::Leader)
@@ -162,7 +166,7 @@ impl Grammar {
             ];
             for [part, other] in parts.into_iter().take(nodes) {
                 let mut fault =
-                    template.on(&Target::node(part), &node_names(nodes, &[]), random)?;
+                    template.on(&Target::node(part), &node_names(nodes, &self.hosts), random)?;
                 if let (Role::Absence, Fault::Partition(partition)) = (template.role, &mut fault) {
                     partition.groups =
                         vec![vec![part.into()], vec![other.into(), Cast::REST.into()]];

@@ -213,7 +213,7 @@ impl Grammar {
             calls: templates.calls,
             rate: templates.rate,
             workloads: templates.workloads,
-            has_leader: definition.leader.is_some(),
+            has_leader: definition.has_leader(),
             has_level: promises.level.is_some(),
             hosts: subject.hosts.clone(),
             growth: None,

@@ -161,6 +161,8 @@ impl Playbooks {
         Ok(
             if !is_own && voters < 3 && way.entries.iter().any(Cast::is_needed_by) {
                 Some("it needs three nodes".into())
+            } else if scene.voters.is_some() && subject.system.definition.is_sharded() {
+                Some(format!("it needs a group of {voters} voters"))
             } else if (1..nodes).contains(&subject.hosts.len()) {
                 Some(format!("it needs {nodes} hosts"))
             } else if !subject.sizes.contains(&voters) {
@@ -198,6 +200,7 @@ impl Playbooks {
                 within,
                 despite,
                 during: None,
+                hold_faults: false,
             });
         }
         self.probe(&draft, 0, way.entries.clone())

@@ -204,11 +204,11 @@ impl StepFault {
             (StepFault::PowerCut, _) => (Fault::power_cut(Target::There), DOWN),
             (StepFault::LostLink, _) => (Fault::partition(Shape::There), Span::millis(1500)),
             (StepFault::Delay, Some(Call::Fsync)) => {
-                disk.stall_fsync = Some(second);
+                disk.stall_fsync = Some(second.into());
                 (Fault::Disk(disk), second)
             }
             (StepFault::Delay, Some(Call::Write)) => {
-                disk.slow = Some(second);
+                disk.slow = Some(second.into());
                 (Fault::Disk(disk), second)
             }
             (StepFault::Delay, None) => (Fault::hold_messages(Target::There), second),

@@ -1,0 +1,3 @@
+name: valkey-clients
+playbooks:
+  - ../failover.yaml

@@ -1,0 +1,3 @@
+name: valkey-examples
+playbooks:
+  - ../failover.yaml
