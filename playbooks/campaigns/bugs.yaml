@@ -188,3 +188,21 @@ axes:
       founders: 1
       faults: [{membership: {do: add, on: n2, join: vote-at-once, unsafely: true}, at: 0s}]
       expect: {available: {within: 10s, despite: [membership]}}
+    no-campaign-after-restart:
+      set: {bug: no-campaign-after-restart}
+      faults: [{restart: {on: all}, at: 0s}, {kill: leader, at: 4s, for: 16s}]
+      expect: &majority {available: {within: 10s, while: majority}}
+    stuck-after-transfer:
+      set: {bug: stuck-after-transfer}
+      faults: [{membership: {do: transfer, on: n1}, at: [0s, 2s]}, {membership: {do: transfer, on: n2}, at: 1s}]
+      expect: *majority
+    stalled-leader-stays:
+      set: {bug: stalled-leader-stays}
+      faults: [{disk: {on: leader, stall-fsync: 30s}, at: 1s, for: 18s}]
+      expect: *majority
+    former-leader-refused:        # only the old leader has the latest entries, and it needs the vote of n2
+      set: {bug: former-leader-refused, system.prefer: n1}
+      faults:
+        - {kill: n3, at: 0s, for: 20s}
+        - {partition: {shape: groups, groups: [[n1], [n2]]}, at: 1s, for: 2s}
+      expect: *majority

@@ -12,7 +12,8 @@ set:
     local-clock, lost-on-restart, match-over-reported, new-member-ignored, no-check-quorum, no-dedup, no-truncate,
     own-append-counts, partial-snapshot-fatal, pre-vote-own-term, quorum-miscounted, read-before-apply,
     read-before-noop, read-before-recovery, snapshot-configuration-dropped, stale-reads, sync-error-ignored,
-    sync-skipped, term-not-persisted, vote-any-log, vote-equal-refused, vote-erased, vote-not-persisted, wiped-votes]
+    sync-skipped, term-not-persisted, vote-any-log, vote-equal-refused, vote-erased, vote-not-persisted, wiped-votes,
+    former-leader-refused, no-campaign-after-restart, stalled-leader-stays, stuck-after-transfer]
 
 # Never tune the search on these, or its results say nothing about bugs that it does not know.
 runs:
@@ -34,3 +35,7 @@ runs:
      labels: {bug: refused-yet-proposed, setting: held out}}
   - {playbook: ../raft-node/canary/bug.yaml, verdict: invalid, set: {bug: stale-ack-ends-probe},
      labels: {bug: stale-ack-ends-probe, setting: held out}}
+  - {playbook: ../raft-node/canary/bug.yaml, verdict: invalid, set: {bug: candidate-ignores-votes},
+     labels: {bug: candidate-ignores-votes, setting: held out}}
+  - {playbook: ../raft-node/canary/bug.yaml, verdict: invalid, set: {bug: snapshot-failure-unreported},
+     labels: {bug: snapshot-failure-unreported, setting: held out}}

@@ -5,6 +5,7 @@
 //! those of the protocol are in the crate `raft`.
 
 pub(crate) mod failpoint;
+pub(crate) mod progress;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Bug {
@@ -30,6 +31,18 @@ pub(crate) enum Bug {
     LocalClock,
     /// A half-written snapshot stops the restart.
     PartialSnapshotFatal,
+    /// A restarted follower never notices that its leader is gone. After seaweedfs/seaweedfs 6067.
+    NoCampaignAfterRestart,
+    /// A node that has transferred its leadership refuses writes when it leads again. After hashicorp/raft 696.
+    StuckAfterTransfer,
+    /// A leader whose disk hangs goes on sending heartbeats. After hashicorp/raft 522.
+    StalledLeaderStays,
+    /// The last leader gets no votes. After hashicorp/raft 605.
+    FormerLeaderRefused,
+    /// A node that holds a pre-vote does not answer other candidates. After rabbitmq/ra 439.
+    CandidateIgnoresVotes,
+    /// A leader waits for ever for a snapshot that it has failed to send. After tikv/tikv 16435.
+    SnapshotFailureUnreported,
 }
 
 #[cfg(feature = "bugs")]
@@ -45,6 +58,15 @@ const ALL: &[(Bug, &str)] = &[
     (Bug::AppliedTwice, "applied-twice"),
     (Bug::LocalClock, "local-clock"),
     (Bug::PartialSnapshotFatal, "partial-snapshot-fatal"),
+    (Bug::NoCampaignAfterRestart, "no-campaign-after-restart"),
+    (Bug::StuckAfterTransfer, "stuck-after-transfer"),
+    (Bug::StalledLeaderStays, "stalled-leader-stays"),
+    (Bug::FormerLeaderRefused, "former-leader-refused"),
+    (Bug::CandidateIgnoresVotes, "candidate-ignores-votes"),
+    (
+        Bug::SnapshotFailureUnreported,
+        "snapshot-failure-unreported",
+    ),
 ];
 
 /// The enabled bugs.

@@ -17,6 +17,7 @@
 
 mod address_book;
 mod apply;
+mod checkpoint;
 mod clock;
 mod completions;
 mod engine;
@@ -32,16 +33,16 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use parking_lot::RwLock;
-use raft::{Index, MembershipChange, NodeId, Refused, SnapshotMeta, Term};
+use raft::{Index, MembershipChange, NodeId, Refused, Term};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{oneshot, watch};
 
 use crate::config::ReadMode;
 pub(crate) use crate::encoding::GroupId;
 use crate::state_machine::{Answer, State};
-use crate::storage::Identity;
 pub(crate) use address_book::AddressBook;
 pub(crate) use apply::apply_entry;
+pub(crate) use checkpoint::Checkpoint;
 pub(crate) use engine::{Engine, EngineParts};
 pub(crate) use inbox::Inbox;
 pub(crate) use peer_request::{PeerRequest, decode_response};
@@ -134,13 +135,6 @@ pub(crate) enum ClientRequest {
         /// Gets `None` while a group installs a snapshot.
         reply: oneshot::Sender<Option<Checkpoint>>,
     },
-}
-
-/// The applied state of all groups. It shares its memory with the originals, until those change.
-#[derive(Debug)]
-pub(crate) struct Checkpoint {
-    pub(crate) identity: Identity,
-    pub(crate) groups: Vec<(SnapshotMeta, State)>,
 }
 
 pub(crate) type Reply<T> = oneshot::Sender<Result<T, Failure>>;

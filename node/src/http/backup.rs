@@ -20,7 +20,6 @@ use super::error::Error;
 use super::request::Request;
 use super::{Api, Response, ok_response};
 use crate::group::Checkpoint;
-use crate::storage::BackupLayout;
 
 const PIECE_LEN: usize = 256 << 10;
 const QUEUED_PIECES_MAX: usize = 4;
@@ -64,19 +63,16 @@ impl Api {
 
 /// Announces the length of the archive, sends the archive, and returns its length.
 fn send(checkpoint: &Checkpoint, announce: oneshot::Sender<u64>, out: Pieces) -> io::Result<u64> {
-    let states = checkpoint.groups.iter();
-    let states = states.map(|(meta, state)| (meta.clone(), state.encoded_len()));
-    let layout = BackupLayout::new(&checkpoint.identity, states.collect());
-    let announced = announce.send(layout.archive_len());
-    announced.map_err(|_| io::ErrorKind::BrokenPipe)?;
+    let announce = |len| {
+        announce
+            .send(len)
+            .map_err(|_| io::ErrorKind::BrokenPipe.into())
+    };
     let mut out = BufWriter::with_capacity(PIECE_LEN, out);
-    let written = layout.write(&mut out, |group, mut out| {
-        let (_, state) = &checkpoint.groups[group as usize];
-        state.write_to(&mut out).map_err(io::Error::other)
-    });
+    let written = checkpoint.write_backup(announce, &mut out);
     // After an error, flushing the buffer would wait for the client again.
     drop(out.into_parts());
-    written.map(|()| layout.archive_len())
+    written
 }
 
 /// The writing end of a [`Download`]. It blocks while the queue is full.

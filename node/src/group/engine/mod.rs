@@ -23,6 +23,7 @@ use super::snapshots::Snapshotter;
 use super::timeouts::{Ticks, measure_round_trips};
 use super::{AddressBook, ClientRequest, GroupId, Groups};
 use crate::bugs::failpoint::Failpoint;
+use crate::bugs::progress::ProgressBugs;
 use crate::bugs::{Bug, Bugs};
 use crate::config::{Config, TimeoutMode};
 use crate::diagnostics::trace;
@@ -60,6 +61,7 @@ pub(crate) struct EngineParts {
 pub(crate) struct Engine {
     config: Config,
     bugs: Bugs,
+    progress_bugs: ProgressBugs,
     identity: Identity,
     floors: Floors,
     naming: Naming,
@@ -126,6 +128,10 @@ impl Engine {
         let mut engine = Engine {
             naming: Naming::open(&parts.config.data),
             config: parts.config,
+            progress_bugs: ProgressBugs::new(
+                &parts.bugs,
+                replicas.iter().any(|it| it.raft.term() > 1),
+            ),
             bugs: parts.bugs,
             identity: parts.identity,
             floors: Floors::default(),
@@ -279,16 +285,19 @@ impl Engine {
             if self.replicas[group as usize].raft.is_asleep() {
                 continue;
             }
-            let replica = self.touch(group);
+            self.touch(group);
+            let replica = &mut self.replicas[group as usize];
             if elapsed > max {
                 replica.raft.invalidate_lease();
             }
             for _ in 0..elapsed.min(max) {
-                replica.raft.tick();
+                self.progress_bugs.tick(&mut replica.raft);
             }
         }
         self.advance_naming();
-        self.check_disk_stall();
+        if !self.bugs.has(Bug::StalledLeaderStays) {
+            self.check_disk_stall();
+        }
         if self.ticks.is_multiple_of(MEASURE_DISK_TICKS) {
             self.measure_disk_usage();
         }
@@ -345,7 +354,8 @@ impl Engine {
             if !Lineage::are_compatible(self.identity.lineage, lineage) {
                 return;
             }
-            if group as usize >= self.replicas.len() {
+            let replica = self.replicas.get(group as usize);
+            if replica.is_none_or(|it| self.progress_bugs.drops(&it.raft, from, &message)) {
                 continue;
             }
             trace::received(group, from, &message);
@@ -374,8 +384,10 @@ impl Engine {
 
     fn handle_event(&mut self, group: GroupId, event: Event) {
         let at = group as usize;
+        let hides_failures = self.bugs.has(Bug::SnapshotFailureUnreported);
         let replica = self.touch(group);
         match event {
+            Event::SnapshotSent(_, None) if hides_failures => {}
             Event::Applied { index, clock_ms } => {
                 replica.applied(index, clock_ms);
                 self.restore_vote(group);

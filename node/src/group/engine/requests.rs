@@ -81,6 +81,11 @@ impl Engine {
             waiter.answer(Err(Failure::Refused(reason.into())));
         } else if self.replicas[group as usize].proposals() >= self.config.limits.queue_max {
             waiter.answer(Err(Failure::Overloaded));
+        } else if self
+            .progress_bugs
+            .refuses_proposals(&self.replicas[group as usize].raft)
+        {
+            waiter.answer(Err(Failure::Transferring));
         } else {
             self.touch(group).propose(command, waiter);
         }
@@ -116,7 +121,11 @@ impl Engine {
             },
             AdminCommand::Transfer(to) if replica.leader == Some(to) => waiter.answer(Ok(0)),
             AdminCommand::Transfer(to) => match replica.raft.transfer_leadership(to) {
-                Ok(()) => replica.transfer = Some((to, waiter)),
+                Ok(()) => {
+                    replica.transfer = Some((to, waiter));
+                    self.progress_bugs
+                        .note_transfer(&self.replicas[group as usize].raft);
+                }
                 Err(refused) => waiter.answer(Err(refused.into())),
             },
             AdminCommand::Campaign => {
