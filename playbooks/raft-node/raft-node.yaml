@@ -77,10 +77,10 @@ groups:                       # in the place of `leader`; every group is on all 
   when: groups > 1 and group is none
   http: {path: /status}
   list: json.groups
-  name: item.id
+  name: item.group
   leader: item.leader
   slot: (key | crc32c) % groups
-  slots: "[item.id]"
+  slots: "[item.group]"
 
 state:                        # compared after a run
   http: {path: /state-hash}
