@@ -138,7 +138,11 @@ fn every_version_of_a_shipped_row_has_an_origin_without_debian() {
                 continue;
             };
             let folder = path.split('/').next().unwrap();
-            let chosen = choose_shipped(other, folder, &[("version", version)]);
+            let system = folder.replace("valkey", "valkey-cluster");
+            let program = row["set"]["system.program"].as_str();
+            let with = [("version", Some(version)), ("program", program)];
+            let with = with.iter().filter_map(|(key, it)| Some((*key, (*it)?)));
+            let chosen = choose_shipped(other, &system, &with.collect::<Vec<_>>());
             assert!(!needs_debian(&chosen), "{path}: {version}");
             count += 1;
         }
