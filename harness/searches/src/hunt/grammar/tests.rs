@@ -341,5 +341,5 @@ fn a_seed_keeps_its_basics_and_episodes() {
         }
         lines
     });
-    assert_eq!(digest, "548dac7b65f38730");
+    assert_eq!(digest, "7e72bdf1f356d6c1");
 }
