@@ -134,10 +134,11 @@ impl Service {
         } else if self.healed_ns.is_some() {
             record.refused_after_heal |= is_after_heal && op.is_refusal;
             let earlier = record.failures.as_ref();
+            // Clients take their times before they report, so these can arrive out of order.
             record.failures = Some(Failures {
                 count: earlier.map_or(0, |it| it.count) + 1,
-                first_ns: earlier.map_or(time_ns, |it| it.first_ns),
-                last_ns: time_ns,
+                first_ns: earlier.map_or(time_ns, |it| it.first_ns.min(time_ns)),
+                last_ns: earlier.map_or(time_ns, |it| it.last_ns.max(time_ns)),
                 error: error.unwrap_or("unknown error").to_owned(),
                 has_timed_out: op.has_timed_out(time_ns),
             });
@@ -317,6 +318,19 @@ mod tests {
             .filter(|it| it.is_proven)
             .map(|it| it.node)
             .collect()
+    }
+
+    #[test]
+    fn failures_at_one_moment_prove_nothing_in_any_order() {
+        let mut service = Service::default();
+        let op = |outcome, time_ns| Measurement::example(Access::Write, outcome, 0, time_ns);
+        service.count(0, None, &op(Outcome::Ok, 0));
+        service.healed(SECOND_NS);
+        for time_ns in (2 * SECOND_NS..2 * SECOND_NS + 50).rev() {
+            service.count(time_ns, Some("503"), &op(Outcome::Fail, time_ns));
+        }
+        let unserved = service.unserved(3 * SECOND_NS, Duration::from_secs(3));
+        assert!(!unserved.is_empty() && unserved.iter().all(|it| !it.is_proven));
     }
 
     #[test]
