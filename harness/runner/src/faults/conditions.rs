@@ -42,7 +42,7 @@ impl fmt::Display for Condition {
     }
 }
 
-/// One group, or else all. None if that group does not exist, which the installation of the fault reports.
+/// One group, or else all. Empty if that group does not exist, which the installation of the fault reports.
 fn in_scope(layout: &Layout, wanted: Option<&GroupRef>) -> Vec<Group> {
     match wanted {
         Some(wanted) => layout.find(wanted).into_iter().flatten().cloned().collect(),
