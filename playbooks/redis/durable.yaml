@@ -2,7 +2,8 @@ name: redis-durable
 about: >-
   Transactions on one Redis server that is killed and loses power. With `appendfsync always`, Redis
   syncs its log before it acknowledges a change, so nothing may be lost. With
-  `--set appendfsync=everysec`, it may lose the last second, and the run must be invalid.
+  `--set appendfsync=everysec`, it may lose the last second, and the run must be invalid. On ext4,
+  the log may also end in zeros, and Redis then refuses to start.
 
 parameters: {appendfsync: always}
 

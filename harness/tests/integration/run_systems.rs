@@ -17,8 +17,13 @@ fn the_gallery_shows_that_redis_loses_writes_unless_it_syncs_them() {
             .expect("a row")
     };
     assert!(row("always").contains("| valid"), "{table}");
+    // ext4 may keep the new size of the log without its data. Redis then refuses to start, and nobody can see the loss.
+    let is_refused = || {
+        row("everysec").contains("not recovered")
+            && (lab.ordeal("findings").attempt().stdout).contains("Bad file format")
+    };
     assert!(
-        row("everysec").contains("acknowledged writes lost"),
+        row("everysec").contains("acknowledged writes lost") || is_refused(),
         "{table}"
     );
 }
