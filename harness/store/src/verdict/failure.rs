@@ -104,12 +104,7 @@ impl Failure {
             name, kind, report, ..
         } = property;
         let broken = broken_levels(report);
-        let is_stale_read = broken.contains(CAUSAL)
-            && report.anomalies.is_empty()
-            && property
-                .violations()
-                .first()
-                .is_some_and(|it| it.id == STALE_READ);
+        let is_stale_read = broken.contains(CAUSAL) && begins_with_stale_read(property);
         let first = Failure {
             property: name.clone(),
             anomaly: report.anomalies.first().map(|worst| worst.name.clone()),
@@ -321,7 +316,8 @@ impl Failure {
             && property.name == self.property
             && self.anomaly.as_ref().is_none_or(has)
             && (self.behaviour.is_none() || self.incident(property).is_some())
-            && (self.is_stale_read || broken_levels(&property.report).is_superset(&self.broken))
+            && (broken_levels(&property.report).is_superset(&self.broken)
+                || self.is_stale_read && begins_with_stale_read(property))
     }
 
     /// The time from the start of a run until its history proved the failure.
@@ -352,6 +348,16 @@ impl fmt::Display for Failure {
 
 /// The levels that the checker found violated. For registers, these are the guarantees that could
 /// still hold: causal consistency separates lost writes from stale reads.
+fn begins_with_stale_read(property: &Property) -> bool {
+    let is_first = || {
+        property
+            .violations()
+            .first()
+            .is_some_and(|it| it.id == STALE_READ)
+    };
+    property.report.anomalies.is_empty() && is_first()
+}
+
 fn broken_levels(report: &Report) -> BTreeSet<String> {
     let levels = report.violated_levels().into_iter();
     levels.map(|level| level.name().to_owned()).collect()
