@@ -40,8 +40,10 @@ pub(crate) fn judge(
         } else if outcomes.total() > 0 {
             failed.push((second, doubtful.iter().find(covers).map(|it| it.0)));
         }
+        // The last second is only a part of one, and may have nothing but the timeouts of earlier requests.
+        let is_remnant = matches!(&writes[(second as usize).saturating_sub(1)..], [before, _] if second > 0 && before.ok > 0);
         if outcomes.total() > 0 {
-            has_succeeded = outcomes.ok > 0;
+            has_succeeded = outcomes.ok > 0 || is_remnant;
         }
         let outage = |failed: &[(u64, _)]| {
             let (first, last) = (failed.first()?.0, failed.last()?.0);
@@ -122,6 +124,8 @@ mod tests {
         assert_eq!(verdict("+--------+", kill), Verdict::Invalid);
         assert_eq!(verdict("+-----", kill), Verdict::Unknown);
         assert_eq!(verdict("+--------+", BY_HAND), Verdict::Unknown);
+        assert_eq!(verdict("+----+-", kill), Verdict::Valid);
+        assert_eq!(verdict("+----+--", kill), Verdict::Unknown);
         assert_eq!(verdict("", kill), Verdict::Unknown);
     }
 }
