@@ -98,11 +98,13 @@ pub(super) async fn execute(
     }
     seen.collect(deployment.fetch_logs(&folder.file("logs")).await);
     seen.collect(messages.finish(context, &deployment, record).await);
-    seen.collect(if plan.is_frugal {
+    let stopped = seen.collect(if plan.is_frugal {
         deployment.down_within(BRIEF_STOP).await
     } else {
         deployment.down().await
     });
+    seen.gaps
+        .extend(stopped.is_none().then(|| gaps::of_unstopped(plan)));
     if let Some(purpose) = plan.records_calls
         && result.is_ok()
         && seen.errors.is_empty()
@@ -147,7 +149,11 @@ async fn test(
             *known = boot;
         }
     }
+    let has_failed_to_heal = injection.has_failed_to_heal();
     let (faults, errors) = injection.close().await;
+    if has_failed_to_heal {
+        seen.gaps.extend(gaps::of_unhealed(&faults));
+    }
     seen.faults.extend(faults);
     seen.errors.extend(errors);
     notice_reboots(&hosts, &deployed.deployment.incarnations().await, seen);
@@ -181,13 +187,14 @@ async fn collect_gaps(context: &RunContext<'_>, deployed: &Deployed, seen: &mut 
     let failures = deployed.probes.failures();
     // The property `replicas` reports the failure of its own probe.
     let failures = failures.iter().filter(|it| it.path != ["state"]);
+    let has_failed_probe = failures.clone().next().is_some();
     seen.gaps
         .extend(failures.map(|it| gaps::of_probe(context.plan, it)));
     let of_logs = seen.collect(gaps::of_logs(&deployed.deployment).await);
     seen.gaps.extend(of_logs.into_iter().flatten());
     let outputs = deployed.probes.failed_outputs();
     let has_failed = |it: &FaultRecord| it.chore().is_some() && !it.is_effective();
-    if !outputs.is_empty() && (!seen.gaps.is_empty() || seen.faults.iter().any(has_failed)) {
+    if !outputs.is_empty() && (has_failed_probe || seen.faults.iter().any(has_failed)) {
         seen.collect(context.folder.write(gaps::OUTPUTS, &outputs));
     }
 }

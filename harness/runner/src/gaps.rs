@@ -1,4 +1,4 @@
-//! The gaps of a run: the probes and the logs that it could not read, and what has depended on them.
+//! The gaps of a run: what it could not read, know or undo, and what has depended on them.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 use ordeal_injector::agent::logs::LogDefect;
 use ordeal_playbook::{Availability, Cast, FaultEntry, Until};
-use ordeal_store::verdict::{Gap, GapKind};
+use ordeal_store::verdict::{FaultRecord, Gap, GapKind};
 use ordeal_system::{Deployment, GroupRef, ProbeError, ProbeFailure};
 
 use super::plan::Plan;
@@ -60,9 +60,75 @@ fn dependant(plan: &Plan, path: &[String]) -> Option<String> {
         _ => false,
     };
     let entry = playbook.faults.iter().find(needs);
-    let is_judged = path[0] == "groups" && playbook.expect.available.is_some();
     let fault = entry.map(|it| format!("the fault `{}`", it.fault.kind()));
-    fault.or(is_judged.then(|| "`expect.available`".into()))
+    fault.or(promise_of(plan).filter(|_| path[0] == "groups"))
+}
+
+/// The playbook's promise of availability, as that which needs something.
+pub(crate) fn promise_of(plan: &Plan) -> Option<String> {
+    let promise = plan.loaded.playbook.expect.available.as_ref();
+    promise.map(|_| "`expect.available`".into())
+}
+
+/// A file of the run that could not be written to its end.
+pub(crate) fn of_file(name: &str, error: &std::io::Error) -> Gap {
+    let next_step = "check the disk of the store, and run it again";
+    Gap::new(
+        GapKind::File,
+        format!("the file {name}"),
+        error.to_string(),
+        next_step,
+    )
+}
+
+/// The parts that have struck nodes of a system whose file does not say which of them leads.
+pub(crate) fn of_parts(plan: &Plan, faults: &[FaultRecord]) -> Option<Gap> {
+    let entries = &plan.loaded.playbook.faults.0;
+    let mut struck = faults.iter().filter(|it| it.has_struck());
+    let is_guess = !plan.system.definition.has_leader()
+        && plan.system.servers().len() > 1
+        && struck.any(|it| {
+            it.entry
+                .and_then(|at| entries.get(at))
+                .is_some_and(Cast::is_needed_by)
+        });
+    is_guess.then(|| {
+        let cause = "the system file has no `leader`, so the first voter took that part".into();
+        let subject = format!("`{}`", Cast::LEADER);
+        Gap::new(
+            GapKind::Target,
+            subject,
+            cause,
+            "add it, if the system has a leader",
+        )
+    })
+}
+
+/// The faults that may still be installed, because the last attempt to heal them has failed.
+pub(crate) fn of_unhealed(faults: &[FaultRecord]) -> impl Iterator<Item = Gap> {
+    let unhealed = faults
+        .iter()
+        .filter(|it| it.has_struck() && it.end_ns.is_none());
+    unhealed.map(|fault| {
+        let subject = format!("the fault `{}`", fault.kind);
+        let cause = format!(
+            "it may be left on {}",
+            ordeal_control::names::join(&fault.targets, ", ")
+        );
+        Gap::new(GapKind::Cleanup, subject, cause, "run `ordeal heal`")
+    })
+}
+
+/// The daemons, after the attempt to stop them has failed.
+pub(crate) fn of_unstopped(plan: &Plan) -> Gap {
+    let subject = format!("the daemons of {}", plan.system.definition.name);
+    let next_step = "run `ordeal cluster stop --force`";
+    Gap::new(
+        GapKind::Cleanup,
+        subject,
+        "they may still run".into(),
+        next_step,
+    )
 }
 
 /// The longest period in which Ordeal did not run or could not reach a host, unless it is brief.
@@ -110,6 +176,49 @@ mod tests {
     use ordeal_yaml::source::Source;
 
     use super::*;
+
+    #[test]
+    fn a_leader_that_was_guessed_and_a_fault_that_was_not_healed_are_listed() {
+        use ordeal_store::verdict::TurnOutcome;
+        let mut turns = [FaultRecord::example(
+            "kill: one",
+            &["n1"],
+            1..3,
+            TurnOutcome::Effective,
+        )];
+        turns[0].entry = Some(0);
+        for (target, has_leader, is_guess) in [
+            ("the-leader", false, true),
+            ("the-leader", true, false),
+            ("n1", false, false),
+        ] {
+            let folder = tempfile::tempdir().unwrap();
+            let without = if has_leader {
+                ""
+            } else {
+                ", leader: null, groups: null, members: null, health: null"
+            };
+            std::fs::write(
+                folder.path().join("s.yaml"),
+                format!("{{extends: raft-node{without}}}"),
+            )
+            .unwrap();
+            let text = format!(
+                "{{name: x, system: ./s.yaml, workloads: [{{kind: register}}], faults: [{{kill: {target}, at: 1s}}]}}"
+            );
+            let file = folder.path().join("x.yaml");
+            let plan = Plan::of(ordeal_playbook::parse(Source { file, text }).unwrap(), 1).unwrap();
+            assert_eq!(
+                of_parts(&plan, &turns).is_some(),
+                is_guess,
+                "{target} {has_leader}"
+            );
+        }
+        assert_eq!(of_unhealed(&turns).count(), 0);
+        turns[0].end_ns = None;
+        let left: Vec<Gap> = of_unhealed(&turns).collect();
+        assert_eq!(left[0].cause, "it may be left on n1");
+    }
 
     #[test]
     fn a_failed_probe_decides_only_if_a_fault_needs_it() {

@@ -62,7 +62,7 @@ pub use trial::{TriedOperation, try_operations};
 
 use ordeal_store::RunFolder;
 use ordeal_store::record::RunRecord;
-use ordeal_store::verdict::{Figures, Property, PropertyKind, REPLICAS, Results};
+use ordeal_store::verdict::{Figures, Property, PropertyKind, Results};
 
 use assertions::Inbox;
 use checks::{coverage, judge};
@@ -209,9 +209,6 @@ async fn execute(context: RunContext<'_>) -> Result<(RunRecord, Results)> {
     )
     .with_gaps(seen.gaps);
     (results.assertions, results.commands) = (assertions, seen.commands.records);
-    if let Some(Err(why)) = seen.replicas {
-        results.not_checked.insert(REPLICAS.to_owned(), why);
-    }
     let written = folder.write_json("results.json", &results);
     let results = match written {
         Ok(()) => results,

@@ -38,8 +38,8 @@ pub(super) struct Observations {
     pub(super) crashes: crashes::Evidence,
     /// None if the run ended early.
     pub(super) recovery: Option<recovery::Observed>,
-    /// The comparison of the nodes' data, or the reason why there is none.
-    pub(super) replicas: Option<Result<Property, String>>,
+    /// The comparison of the nodes' data, if there was one.
+    pub(super) replicas: Option<Property>,
     pub(super) invariants: Option<Property>,
     pub(super) assertions: Option<assertions::Judged>,
     pub(super) commands: commands::Judged,
@@ -60,6 +60,7 @@ impl Observations {
         excuses::settle(&mut self.faults, &self.departed);
         effects::record_failovers(&mut self.faults, &self.layouts);
         self.settle_progress(plan, counts);
+        self.gaps.extend(super::gaps::of_parts(plan, &self.faults));
         if let Some(observed) = &mut self.recovery {
             for unread in counts.readback.unread() {
                 let workload = plan.loaded.playbook.workloads[unread.workload].kind.name();
@@ -120,7 +121,7 @@ impl Observations {
         properties.extend(self.assertions.iter().map(|it| it.property.clone()));
         properties.push(crashes::judge(expect.crashes, &self.crashes, &self.faults));
         properties.extend(self.invariants.clone());
-        properties.extend(self.replicas.iter().flatten().cloned());
+        properties.extend(self.replicas.clone());
         let promise = expect.available.as_ref();
         let (promised, mut others): (Vec<&Stall>, _) = self
             .stalls

@@ -144,15 +144,11 @@ async fn play(
             .conclude(&servers, healed_ns, context.progress)
             .await;
         seen.errors.append(&mut seen.commands.errors);
-        seen.replicas = Some(
-            replicas::compare(
-                &context.plan.system,
-                &deployed.probes,
-                &servers,
-                replicas::CATCH_UP_TIMEOUT,
-            )
-            .await,
-        );
+        let (system, limit) = (&context.plan.system, replicas::CATCH_UP_TIMEOUT);
+        match replicas::compare(system, &deployed.probes, &servers, limit).await {
+            Ok(property) => seen.replicas = Some(property),
+            Err(gap) => seen.gaps.push(*gap),
+        }
         seen.collect(setup::record_upgraded(context.plan, &deployed.probes, context.folder).await);
     }
     Ok(())
@@ -467,6 +463,7 @@ impl Load {
         seen.contacts = self.contact.finish().await?;
         let polled = self.gauges.finish().await?;
         (seen.gauges, seen.layouts) = (polled.gauges, polled.layouts);
+        seen.gaps.extend(polled.gap);
         Ok((clients, self.commands))
     }
 }
@@ -479,7 +476,7 @@ struct Watchers {
     exits: Monitor<Vec<DaemonExit>>,
     searches: Monitor<Vec<LogSearch>>,
     actions: Monitor<Vec<FaultRecord>>,
-    membership_log: Monitor<Vec<ordeal_store::record::Membership>>,
+    membership_log: Monitor<membership_log::Polled>,
     syncing: Monitor<()>,
 }
 
@@ -525,7 +522,7 @@ impl Watchers {
             }),
             searches: Monitor::start(|stop| crashes::watch_logs(watched(), log(), faults, stop)),
             actions: Monitor::start(|stop| operator_actions::record(registration, log(), stop)),
-            membership_log: membership_log::start(context, &deployed.probes, recorder),
+            membership_log: membership_log::start(context, &deployed.probes, recorder)?,
             syncing: Monitor::until_stopped(sync(Arc::clone(recording), ending.clone())),
         })
     }
@@ -537,7 +534,9 @@ impl Watchers {
         if let Some(invariants) = self.invariants {
             seen.invariants = Some(invariants.finish().await?);
         }
-        seen.members = self.membership_log.finish().await?;
+        let polled = self.membership_log.finish().await?;
+        seen.members = polled.members;
+        seen.gaps.extend(polled.gap);
         self.syncing.finish().await
     }
 }

@@ -214,6 +214,12 @@ impl RunFolder {
     pub fn read_json<T: DeserializeOwned>(&self, name: &str) -> Result<T> {
         read_json(&self.file(name))
     }
+
+    /// None for a run that has not ended.
+    pub fn results(&self) -> Result<Option<verdict::Results>> {
+        let file = self.file("results.json");
+        file.try_exists()?.then(|| read_json(&file)).transpose()
+    }
 }
 
 pub fn read_json<T: DeserializeOwned>(file: &Path) -> Result<T> {

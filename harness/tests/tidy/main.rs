@@ -1,5 +1,6 @@
 //! Rules of architecture and style, checked for the whole workspace.
 
+mod dropped_errors;
 mod imports;
 mod own_sentences;
 mod typed_playbooks;

@@ -10,7 +10,7 @@ use anyhow::Result;
 use ordeal_checker::history::segments;
 use ordeal_store::RunFolder;
 use ordeal_store::record::{Mark, RunRecord};
-use ordeal_store::verdict::{Headline, Results, Resumed};
+use ordeal_store::verdict::{Headline, Resumed};
 use serde::Serialize;
 
 use crate::findings::known::Known;
@@ -93,7 +93,10 @@ impl RunSummary {
             return None;
         }
         let record: RunRecord = folder.read_json("run.json").ok()?;
-        let results: Option<Results> = folder.read_json("results.json").ok();
+        let (results, damage) = match folder.results() {
+            Ok(results) => (results, None),
+            Err(error) => (None, Some(format!("{error:#}"))),
+        };
         let figures = results
             .as_ref()
             .map(|it| it.figures.clone())
@@ -122,7 +125,9 @@ impl RunSummary {
             seed: record.seed,
             verdict,
             resumed: results.as_ref().and_then(|it| Resumed::longest(&it.faults)),
-            reason: results.and_then(|it| it.reason()).unwrap_or_default(),
+            reason: damage
+                .or(results.and_then(|it| it.reason()))
+                .unwrap_or_default(),
             ops: figures.ops,
             rate: headline.throughput,
             p99_ms: headline.p99_ms,

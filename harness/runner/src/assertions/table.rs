@@ -150,7 +150,9 @@ impl Table {
             let reason = first.explanation.first().cloned();
             let mut property = Property::new(ASSERTIONS, Verdict::Invalid, reason);
             property.report.anomalies = anomalies;
-            property.report.notes.extend(gap);
+            if let Some(cause) = gap {
+                property.add_gap(cause, "");
+            }
             return property;
         }
         let silence = (!self.has_output).then(|| {

@@ -24,7 +24,8 @@ const PROBLEMS_SHOWN: usize = 5;
 pub(crate) struct Observed {
     pub members: Vec<String>,
     pub problems: Vec<Problem>,
-    pub notes: Vec<String>,
+    /// What was not checked: each cause, and the next step.
+    pub gaps: Vec<(String, &'static str)>,
     /// The end of the wait.
     pub(crate) ended_ns: u64,
 }
@@ -171,7 +172,9 @@ pub(crate) fn judge(
     if let Some(anomaly) = report.anomalies.first_mut() {
         anomaly.explanation.clone_from(&report.explanation);
     }
-    report.notes.clone_from(&observed.notes);
+    for (cause, next_step) in &observed.gaps {
+        property.add_gap(cause.clone(), next_step);
+    }
     if is_waived {
         property.note_waiver("unrecovered");
     }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use ordeal_checker::Verdict;
 use ordeal_control::names;
-use ordeal_store::verdict::{NodeEvidence, Property, REPLICAS};
+use ordeal_store::verdict::{Gap, NodeEvidence, Property, REPLICAS};
 use ordeal_system::{Node, Probes, System};
 use tokio::time::sleep;
 
@@ -20,16 +20,16 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// The name, the position in the log and the hash of the data of a node.
 type State<'a> = (&'a str, &'a str, &'a str);
 
-/// Compares the members that belong to the same groups. Returns the reason instead if some of them cannot be
+/// Compares the members that belong to the same groups. Returns a gap instead if some of them cannot be
 /// compared: lagging is not a violation.
 pub(crate) async fn compare(
     system: &System,
     probes: &Probes,
     members: &[&Node],
     limit: Duration,
-) -> Result<Property, String> {
+) -> Result<Property, Box<Gap>> {
     if members.len() < 2 {
-        return Err("the cluster has only one member".to_owned());
+        return Err(gap("the cluster has only one member", ""));
     }
     let mut groups = Vec::new();
     if system.definition.is_sharded() && system.definition.state.is_some() {
@@ -42,14 +42,15 @@ pub(crate) async fn compare(
     }
     alike.retain(|own, nodes| nodes.len() > 1 && (own.is_empty() || own.contains(&true)));
     let compared = alike.values().map(|it| compare_alike(probes, it, limit));
-    let severity = |result: &Result<Property, String>| match result.as_ref().map(|it| it.verdict) {
+    let severity = |result: &Result<Property, Box<Gap>>| match result.as_ref().map(|it| it.verdict)
+    {
         Ok(Verdict::Valid) => 0,
         Err(_) => 1,
         Ok(Verdict::Unknown) => 2,
         Ok(Verdict::Invalid) => 3,
     };
     let worst = join_all(compared).await.into_iter().max_by_key(severity);
-    worst.unwrap_or_else(|| Err("no two members belong to the same groups".into()))
+    worst.unwrap_or_else(|| Err(gap("no two members belong to the same groups", "")))
 }
 
 /// Asks nodes that should have the same data until all of them are at the same position.
@@ -57,13 +58,13 @@ async fn compare_alike(
     probes: &Probes,
     members: &[&Node],
     limit: Duration,
-) -> Result<Property, String> {
+) -> Result<Property, Box<Gap>> {
     let start = Instant::now();
     let mut has_answer = false;
     loop {
         let states = join_all(members.iter().map(|node| probes.state(node))).await;
         let states = states.into_iter().collect::<Option<Vec<_>>>();
-        let states = states.ok_or("the system file has no `state:`")?;
+        let states = states.ok_or_else(|| gap("the system file has no `state:`", "add it"))?;
         let known = members.iter().zip(&states);
         let known = known.filter_map(|(node, state)| {
             let (position, hash) = state.as_ref().ok()?;
@@ -83,11 +84,8 @@ async fn compare_alike(
         if start.elapsed() >= limit {
             let error = states.iter().find_map(|state| state.as_ref().err());
             let Some(why) = error.filter(|_| !has_answer) else {
-                return Err(lag(
-                    members.iter().map(|it| it.name.as_str()),
-                    &known,
-                    limit,
-                ));
+                let cause = lag(members.iter().map(|it| it.name.as_str()), &known, limit);
+                return Err(gap(&cause, "read the logs of those that are behind"));
             };
             let reason = format!(
                 "cannot read the state of any node: {why}; check `state:` in the system file"
@@ -96,6 +94,10 @@ async fn compare_alike(
         }
         sleep(INTERVAL).await;
     }
+}
+
+fn gap(cause: &str, next_step: &str) -> Box<Gap> {
+    Box::new(Gap::of_check(REPLICAS, cause.into(), next_step))
 }
 
 /// Says where each member was when the wait ended.

@@ -147,11 +147,11 @@ impl Stopped {
             }
             let mut property = runner.ledger.judge(healed_ns);
             if runner.log.output_bytes > OUTPUT_BYTES_MAX {
-                let note = format!(
+                let cause = format!(
                     "its output beyond {} MiB is not kept",
                     OUTPUT_BYTES_MAX >> 20
                 );
-                property.report.notes.push(note);
+                property.add_gap(cause, "let the command print less");
             }
             judged.properties.push(property);
             judged.records.push(runner.ledger.record);

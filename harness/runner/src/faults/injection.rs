@@ -103,6 +103,11 @@ impl Injection {
             .extend(failures.map(|error| chain("cannot heal all faults", &error)));
     }
 
+    /// True if [`heal_rest`](Self::heal_rest) has left a fault.
+    pub(crate) fn has_failed_to_heal(&self) -> bool {
+        !self.errors.is_empty()
+    }
+
     /// The kernel's ID of the last boot of a host that a fault has caused.
     pub(crate) async fn last_boot(&self, host: &str) -> Option<String> {
         self.nemesis.last_boot(host).await

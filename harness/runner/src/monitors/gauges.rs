@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ordeal_store::record::{Groups, NodeStatus};
-use ordeal_store::verdict::{GaugeSeries, GaugeSummary};
+use ordeal_store::verdict::{Gap, GaugeSeries, GaugeSummary};
 use ordeal_system::{Group, GroupView, Layout, Node, Probes};
 
 use super::lifecycle::{Monitor, stopped};
@@ -30,6 +30,8 @@ pub(crate) struct Polled {
     pub(crate) gauges: GaugeSeries,
     /// The groups from each time on.
     pub(crate) layouts: Vec<(u64, Layout)>,
+    /// Set if the polling has ended early.
+    pub(crate) gap: Option<Gap>,
     /// The latest view of each node that answers, by its name.
     views: BTreeMap<String, GroupView>,
 }
@@ -54,15 +56,19 @@ pub(crate) fn start(
     };
     let nodes = context.plan.system.nodes.clone();
     let file = context.folder.file("gauges.jsonl");
+    // Gauges only help to interpret a run, but stalls are judged by the groups that are polled with them.
+    let needed_by = crate::gaps::promise_of(context.plan).filter(|_| has_groups);
     Monitor::start(|stop| async move {
-        tokio::select! {
-            // Gauges only help to interpret a run, so it goes on without them.
+        let gap = tokio::select! {
             Err(error) = poller.run(&nodes, &file) => {
-                tracing::warn!(%error, "cannot write gauges.jsonl");
+                Some(crate::gaps::of_file("gauges.jsonl", &error).needed_by(needed_by))
             }
-            () = stopped(stop) => {}
+            () = stopped(stop) => None,
+        };
+        Polled {
+            gap,
+            ..poller.polled.into_inner().expect("no holder panics")
         }
-        poller.polled.into_inner().expect("no holder panics")
     })
 }
 

@@ -59,14 +59,15 @@ impl Recovery<'_> {
                 problem.log = tail.unwrap_or_default().join("\n");
             }
         }
-        let mut notes = Vec::new();
+        let mut gaps = Vec::new();
         match self
             .late
             .take()
             .filter(|late| problems.iter().all(|it| it.node != late.node))
         {
             Some(late) if is_starved => {
-                notes.push(format!("{}; {OVERLOADED}", late.description));
+                let cause = format!("{}; {OVERLOADED}", late.description);
+                gaps.push((cause, "run it again on an idle machine"));
             }
             late => problems.extend(late),
         }
@@ -75,12 +76,16 @@ impl Recovery<'_> {
             .tally
             .read(|counts| counts.service.awaits_writes(true, self.window()))
         {
-            notes.push(format!("no write was tried after {}", self.occasion));
+            let cause = format!("no write was tried after {}", self.occasion);
+            gaps.push((
+                cause,
+                "increase `time.after`, or the workload's `operations`",
+            ));
         }
         Observed {
             members: self.members.iter().map(|it| it.node.name.clone()).collect(),
             problems,
-            notes,
+            gaps,
             ended_ns: self.recorder.now_ns(),
         }
     }

@@ -5,6 +5,7 @@ use std::ops::Range;
 use anyhow::Context as _;
 use ordeal_playbook::{Availability, While};
 use ordeal_runner::Plan;
+use ordeal_store::verdict::Gap;
 use ordeal_system::generator;
 use ordeal_system::workload::{Kind, Load};
 use rand::{Rng, RngExt};
@@ -13,7 +14,6 @@ use super::grammar::{Order, Outline};
 use super::scenes::Task;
 use super::schedule::{Mutator, Schedule};
 use super::stages::Stage;
-use super::subject::Dropped;
 use super::{Draw, Hunter, Part, Track};
 use crate::launcher::changed;
 
@@ -132,13 +132,9 @@ impl Hunter {
         plan.loaded.playbook.expect = plan.loaded.playbook.expect.without_coverage();
         plan.loaded = plan.loaded.clone().written_again()?;
         for load in left_out {
-            let dropped = Dropped::whole(
-                &format!("the workload {}", load.kind.name()),
-                "it fails without faults".into(),
-            );
-            if !self.summary.dropped.contains(&dropped) {
-                self.summary.dropped.push(dropped);
-            }
+            let workload = format!("the workload {}", load.kind.name());
+            let cause = "it fails without faults".into();
+            self.summary.add_gap(&Gap::left_out(&workload, None, cause));
         }
         Ok(())
     }

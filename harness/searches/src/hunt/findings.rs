@@ -10,7 +10,7 @@ use ordeal_review::findings::known::Known;
 use ordeal_review::findings::{self, Occurrence, State};
 use ordeal_store::record::RunRecord;
 use ordeal_store::verdict::failure::Failure;
-use ordeal_store::verdict::{Property, Results};
+use ordeal_store::verdict::{Gap, GapKind, Property};
 use ordeal_store::{RunFolder, sweeps};
 use serde::Serialize;
 
@@ -20,6 +20,8 @@ use crate::shrink::{self, RecipeRecord, Shrunk};
 #[derive(Default)]
 pub(super) struct StoreView {
     runs: BTreeMap<String, StoredRun>,
+    /// The paths of the runs whose files cannot be read, each with the error.
+    damaged: BTreeMap<String, String>,
     /// The runs that have a record of the hunt, by their paths in the store, each with what it was shrunk to.
     pub(super) searched: BTreeMap<String, Vec<(Failure, Shrunk)>>,
     /// The names of the folders of its sweeps.
@@ -94,9 +96,16 @@ pub(super) struct HuntFinding {
 
 impl StoredRun {
     /// None for a run that has not ended.
-    fn read(store: &Path, name: &str, folder: RunFolder, patterns: &[String]) -> Option<Self> {
-        let results: Results = folder.read_json("results.json").ok()?;
-        let record: RunRecord = folder.read_json("run.json").ok()?;
+    fn read(
+        store: &Path,
+        name: &str,
+        folder: RunFolder,
+        patterns: &[String],
+    ) -> Result<Option<Self>> {
+        let Some(results) = folder.results()? else {
+            return Ok(None);
+        };
+        let record: RunRecord = folder.read_json("run.json")?;
         let mut failures = [Failure::all(&results), Failure::undecided(&results)].concat();
         failures.extend(
             Failure::all(&results)
@@ -120,7 +129,7 @@ impl StoredRun {
             uncovered.extend(later.map(|it| (first.signature(), it.heading())));
         }
         let is_miss = findings::is_miss(&record, &results);
-        Some(StoredRun {
+        Ok(Some(StoredRun {
             path: sweeps::path_in(store, &folder),
             occurrences: Occurrence::all(name, &folder, &record, &results),
             doubt: (results.verdict == Verdict::Unknown && !is_miss)
@@ -132,7 +141,7 @@ impl StoredRun {
             uncovered,
             is_miss,
             folder,
-        })
+        }))
     }
 }
 
@@ -140,13 +149,36 @@ impl StoreView {
     /// Reads the runs that have ended since the last call.
     pub(super) fn refresh(&mut self, store: &Path, patterns: &[String]) -> Result<()> {
         for (name, folder) in sweeps::all_runs(store)? {
-            if !self.runs.contains_key(&name)
-                && let Some(run) = StoredRun::read(store, &name, folder, patterns)
-            {
-                self.runs.insert(name, run);
+            if self.runs.contains_key(&name) {
+                continue;
+            }
+            let path = sweeps::path_in(store, &folder);
+            match StoredRun::read(store, &name, folder, patterns) {
+                Ok(run) => self.runs.extend(run.map(|it| (name, it))),
+                Err(error) => _ = self.damaged.insert(path, format!("{error:#}")),
             }
         }
         Ok(())
+    }
+
+    /// The runs of the hunt that cannot be read. Each may have had a violation.
+    pub(super) fn gaps(&self) -> impl Iterator<Item = Gap> {
+        let own = self.damaged.iter().filter(|it| self.is_searched(it.0));
+        own.map(|(path, error)| {
+            let next_step = "delete that folder, and the same command repeats the run";
+            Gap::new(
+                GapKind::File,
+                format!("the run {path}"),
+                error.clone(),
+                next_step,
+            )
+            .needed_by(Some("the hunt".into()))
+        })
+    }
+
+    fn is_searched(&self, path: &str) -> bool {
+        let sweep = path.split_once('/');
+        self.searched.contains_key(path) || sweep.is_some_and(|it| self.sweeps.contains(it.0))
     }
 
     /// Notes that a run of the search was shrunk.
@@ -160,13 +192,7 @@ impl StoreView {
     }
 
     fn own(&self) -> BTreeMap<&String, &StoredRun> {
-        let is_searched = |run: &StoredRun| {
-            self.searched.contains_key(&run.path)
-                || run
-                    .path
-                    .split_once('/')
-                    .is_some_and(|it| self.sweeps.contains(it.0))
-        };
+        let is_searched = |run: &StoredRun| self.is_searched(&run.path);
         let searched = self.runs.values().filter(|it| is_searched(it));
         let purposes: BTreeSet<_> = searched
             .map(|it| Some(shrink::purpose(&it.folder)))

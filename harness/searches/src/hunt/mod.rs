@@ -37,7 +37,6 @@ use ordeal_control::cluster::Kind;
 use ordeal_playbook::Playbook;
 use ordeal_review::findings::known::Known;
 use ordeal_runner::{Plan, Progress};
-use ordeal_store::verdict::Results;
 use ordeal_store::verdict::failure::Failure;
 use ordeal_store::{RunFolder, sweeps};
 use serde::{Deserialize, Serialize};
@@ -204,7 +203,6 @@ impl Hunter {
         let playbooks = || plans.iter().map(|plan| &plan.loaded.playbook);
         let entries = playbooks().flat_map(|playbook| playbook.faults.iter());
         let mut summary = Summary {
-            dropped,
             place: place.clone(),
             faults: entries
                 .map(|entry| (entry.fault.kind().into(), 0))
@@ -212,6 +210,9 @@ impl Hunter {
             not_reached: playbooks().map(|playbook| playbook.name.clone()).collect(),
             ..Summary::default()
         };
+        for gap in &dropped {
+            summary.add_gap(gap);
+        }
         let kinds = grammar
             .iter()
             .filter(|_| stages.contains(&Stage::Basics) || stages.contains(&Stage::Episodes))
@@ -306,7 +307,8 @@ impl Hunter {
 
     /// Returns the number of new behaviours.
     fn add(&mut self, track: usize, folder: &RunFolder, record: Record) -> usize {
-        let results = folder.read_json::<Results>("results.json").ok();
+        // The view of the store reports a file that cannot be read.
+        let results = folder.results().unwrap_or_default();
         let run = sweeps::path_in(&self.place.store, folder);
         self.view.searched.insert(run.clone(), record.shrunk);
         let has_met_goal = match &self.options.goal {

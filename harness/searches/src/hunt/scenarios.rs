@@ -3,13 +3,14 @@
 use anyhow::{Result, anyhow};
 use ordeal_playbook::{FaultEntry, Time};
 use ordeal_runner::Plan;
+use ordeal_store::verdict::Gap;
 use ordeal_system::workload::Load;
 use ordeal_yaml::source::{Source, from_json};
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::schedule::AT_ONCE;
-use super::subject::{Dropped, Subject, standard_workloads};
+use super::subject::{Subject, standard_workloads};
 use crate::promises::workloads;
 
 #[derive(Deserialize)]
@@ -42,7 +43,7 @@ fn entries(written: Vec<Value>) -> Result<Vec<FaultEntry>, String> {
 }
 
 /// One plan for each scenario that the system should survive, and what was left out.
-pub(super) fn plans(subject: &Subject) -> Result<(Vec<Plan>, Vec<Dropped>)> {
+pub(super) fn plans(subject: &Subject) -> Result<(Vec<Plan>, Vec<Gap>)> {
     let (file, text) = ("scenarios.yml".into(), include_str!("scenarios.yml").into());
     let parts: Parts = Source { file, text }.parse()?;
     let Subject {
@@ -69,13 +70,7 @@ pub(super) fn plans(subject: &Subject) -> Result<(Vec<Plan>, Vec<Dropped>)> {
     for scenario in &parts.scenarios {
         let name = format!("hunt-{}", scenario.name);
         let mut leave_out = |fault: Option<&str>, reason: &str| {
-            let (scenario, fault, reason) =
-                (name.clone(), fault.map(str::to_owned), reason.to_owned());
-            let one = Dropped {
-                scenario,
-                fault,
-                reason,
-            };
+            let one = Gap::left_out(&name, fault, reason.to_owned());
             if !dropped.contains(&one) {
                 dropped.push(one);
             }

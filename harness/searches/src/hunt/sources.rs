@@ -11,8 +11,6 @@ use ordeal_store::verdict::{Gap, GapKind, RECOVERY};
 use ordeal_yaml::units::Span;
 
 use super::stages::{Stage, Swept};
-use super::subject::Dropped;
-use super::summary::FAILED_SWEEP;
 use super::{Draw, FILE, Goal, Hunter, Part, Pass, Record};
 use crate::launcher::{Launcher, prepare_systems};
 use crate::shrink::{SearchLimits, shrink};
@@ -176,22 +174,11 @@ impl<'a> Hunt<'a> {
         let next_step = format!(
             "it has used {nodes}; if the system needs more, say so in `promises.nodes` or `promises.sweep.nodes`"
         );
-        let cause = format!("{why:#}")
-            .lines()
-            .next()
-            .unwrap_or_default()
-            .to_owned();
+        let cause = format!("{why:#}");
         let gap = Gap::new(GapKind::Stage, "the sweep".into(), cause, &next_step)
             .at(&system.error_at(&["promises", "nodes"], String::new()))
             .needed_by(Some("the hunt".into()));
-        let summary = &mut hunter.summary;
-        if summary.gaps.iter().all(|it| it.kind != GapKind::Stage) {
-            summary.gaps.push(gap);
-        }
-        summary
-            .dropped
-            .push(Dropped::whole(FAILED_SWEEP, format!("{why:#}")));
-        summary.dropped.dedup();
+        hunter.summary.add_gap(&gap);
     }
 
     fn sweep(&self, pass: Pass, variant: usize) -> Result<()> {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Result, bail};
 use ordeal_runner::Plan;
+use ordeal_store::verdict::Gap;
 use ordeal_yaml::source::Source;
 use serde_json::Value;
 
@@ -11,7 +12,7 @@ use super::grammar::{self, Grammar};
 use super::scenarios;
 use super::scenes::Scenes;
 use super::stages::Stage;
-use super::subject::{Dropped, Subject};
+use super::subject::Subject;
 use crate::launcher::Place;
 use crate::sweep::playbooks;
 
@@ -20,7 +21,7 @@ pub struct Search {
     /// The playbooks that it varies. With a grammar, there is one, which only says what the episodes need.
     pub plans: Vec<Plan>,
     pub(crate) grammar: Option<Grammar>,
-    pub(crate) dropped: Vec<Dropped>,
+    pub(crate) dropped: Vec<Gap>,
     pub(super) stages: Vec<Stage>,
     pub(super) scenes: Scenes,
     /// The runs to record, one for each variant of the settings.
@@ -36,13 +37,13 @@ impl Search {
     /// What it leaves out whatever its runs show, each with the reason.
     pub(crate) fn omissions(&self) -> Vec<(String, String)> {
         let dropped = self.dropped.iter().map(|dropped| match &dropped.fault {
-            Some(fault) => (format!("the fault {fault}"), dropped.reason.clone()),
-            None => (dropped.scenario.clone(), dropped.reason.clone()),
+            Some(fault) => (format!("the fault {fault}"), dropped.cause.clone()),
+            None => (dropped.subject.clone(), dropped.cause.clone()),
         });
         dropped.chain(self.scenes.omissions()).collect()
     }
 
-    pub fn of_playbooks(plans: Vec<Plan>, dropped: Vec<Dropped>) -> Search {
+    pub fn of_playbooks(plans: Vec<Plan>, dropped: Vec<Gap>) -> Search {
         Search {
             plans,
             grammar: None,
@@ -76,7 +77,7 @@ pub fn search(
             Ok(sweeps) => search.sweeps = sweeps,
             Err(why) => search
                 .dropped
-                .push(Dropped::whole("the sweep", format!("{why:#}"))),
+                .push(Gap::left_out("the sweep", None, format!("{why:#}"))),
         }
     }
     Ok(search)
@@ -154,13 +155,14 @@ fn search_of(subject: &Subject, names: &[String]) -> Result<Search> {
     }
     let is_chosen = |name: &str| names.iter().any(|it| it == "all" || *it == short(name));
     plans.retain(|it| is_chosen(&it.loaded.playbook.name));
-    dropped.retain(|it| is_chosen(&it.scenario));
+    dropped.retain(|it| is_chosen(&it.subject));
     Ok(Search::of_playbooks(plans, dropped))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::hunt::summary::Dropped;
     use crate::reference;
 
     fn lab() -> Place {
@@ -185,12 +187,12 @@ mod tests {
                 .dropped
         };
         let is_cut =
-            |it: &Dropped| it.fault.as_deref() == Some("power-cut") && it.reason.contains("except");
+            |it: &Gap| it.fault.as_deref() == Some("power-cut") && it.cause.contains("except");
         assert!(dropped("patroni").iter().any(is_cut));
         assert!(
             dropped("postgresql")
                 .iter()
-                .any(|it| it.scenario == "hunt-partitions")
+                .any(|it| it.subject == "hunt-partitions")
         );
     }
 
@@ -217,7 +219,10 @@ mod tests {
             let mut plans = found(&["sweep".into()]).unwrap().sweeps;
             plans.extend(fixed.plans);
             plans.push(crate::tryout::plan(system, &BTreeMap::new(), Some(3), &[]).unwrap());
-            let dropped = serde_json::to_string(&fixed.dropped).unwrap();
+            let dropped = serde_json::to_string(&Vec::from_iter(
+                fixed.dropped.iter().filter_map(Dropped::of),
+            ))
+            .unwrap();
             let lines = plans.iter().map(reference::describe);
             lines.chain([dropped]).collect()
         });

@@ -148,7 +148,7 @@ impl Hunter {
             "verdict": page::verdict(summary.exit()),
             "headline": summary.headline(),
             "progress": summary.pass.as_ref().map(ToString::to_string),
-            "gaps": summary.gaps.iter().map(ToString::to_string).collect::<Vec<_>>(),
+            "gaps": summary.troubles().collect::<Vec<_>>(),
             "strikes": scenes::KINDS,
             "grid": self.scenes.grid(),
             "runs": self.view.names(),

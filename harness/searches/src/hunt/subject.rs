@@ -9,7 +9,6 @@ use ordeal_playbook::system_parameters;
 use ordeal_system::System;
 use ordeal_system::workload::Load;
 use ordeal_yaml::source::{Source, from_json};
-use serde::Serialize;
 
 use crate::launcher::Place;
 use crate::promises::{self, Draft};
@@ -25,25 +24,6 @@ pub(super) struct Subject {
     pub(super) fixed: BTreeSet<String>,
     /// The names of the nodes, unless they are those of a lab.
     pub(super) hosts: Vec<String>,
-}
-
-/// A scenario of the standard search, or one of its faults, that does not apply to the system.
-#[derive(Debug, PartialEq, Eq, Serialize)]
-pub struct Dropped {
-    pub(super) scenario: String,
-    /// The kind of the fault. None for the whole scenario.
-    pub(super) fault: Option<String>,
-    pub(super) reason: String,
-}
-
-impl Dropped {
-    pub(super) fn whole(scenario: &str, reason: String) -> Dropped {
-        Dropped {
-            scenario: scenario.into(),
-            fault: None,
-            reason,
-        }
-    }
 }
 
 /// The workloads of `workloads.yml`.

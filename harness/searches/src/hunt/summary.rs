@@ -9,15 +9,14 @@ use ordeal_review::findings::known::Known;
 use ordeal_review::findings::{RECIPE, warning_without_faults};
 use ordeal_review::report::{clip, many, plain};
 use ordeal_store::exit::Exit;
-use ordeal_store::verdict::Gap;
 use ordeal_store::verdict::failure::Failure;
+use ordeal_store::verdict::{Gap, GapKind};
 use serde::Serialize;
 
 use super::findings::{HuntFinding, RunCounts, StoreView};
 use super::passes::PassProgress;
 use super::reach::Reach;
 use super::stages::Row;
-use super::subject::Dropped;
 use crate::Place;
 use crate::shrink::Shrunk;
 
@@ -26,8 +25,29 @@ const FAULTS_SHOWN: (usize, usize) = (6, 160);
 const REASON_BYTES_MAX: usize = 300;
 const SUGGESTIONS_SHOWN: usize = 3;
 
-/// The name under which `dropped` repeats the gap of a sweep.
-pub(super) const FAILED_SWEEP: &str = "a sweep";
+/// The JSON of a gap that is a part of the hunt, or one of its faults.
+#[derive(Debug, Serialize)]
+pub(super) struct Dropped {
+    scenario: String,
+    /// The kind of the fault. None for the whole scenario.
+    fault: Option<String>,
+    reason: String,
+}
+
+impl Dropped {
+    pub(super) fn of(gap: &Gap) -> Option<Dropped> {
+        let scenario = match gap.kind {
+            GapKind::LeftOut => gap.subject.clone(),
+            GapKind::Stage => "a sweep".into(),
+            _ => return None,
+        };
+        Some(Dropped {
+            scenario,
+            fault: gap.fault.clone(),
+            reason: gap.cause.clone(),
+        })
+    }
+}
 
 #[derive(Debug, Default, Serialize)]
 pub struct Summary {
@@ -46,6 +66,7 @@ pub struct Summary {
     pub(super) faults: BTreeMap<String, usize>,
     /// The scenarios that have had no run.
     pub(super) not_reached: Vec<String>,
+    /// A view of the gaps.
     pub(super) dropped: Vec<Dropped>,
     /// What the hunt and its runs could not read or do, each once.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -85,6 +106,9 @@ impl Summary {
     ) -> anyhow::Result<()> {
         view.refresh(&self.place.store, patterns)?;
         (self.findings, self.store) = (view.findings(listed), view.counts());
+        for gap in view.gaps() {
+            self.add_gap(&gap);
+        }
         self.unmatched = patterns
             .iter()
             .filter(|it| !view.has_match(it))
@@ -93,13 +117,29 @@ impl Summary {
         Ok(())
     }
 
-    /// Notes a gap of a run, unless an earlier one had it and needed it as much.
+    /// Notes a gap, unless it is known and was needed as much.
     pub(super) fn add_gap(&mut self, gap: &Gap) {
-        match self.gaps.iter_mut().find(|it| it.subject == gap.subject) {
+        let is_same = |it: &&mut Gap| {
+            (it.kind, &it.subject, &it.fault) == (gap.kind, &gap.subject, &gap.fault)
+                && (it.kind != GapKind::LeftOut || it.cause == gap.cause)
+        };
+        match self.gaps.iter_mut().find(is_same) {
             Some(known) if !known.is_decisive() => known.clone_from(gap),
             Some(_) => {}
             None => self.gaps.push(gap.clone()),
         }
+        self.dropped = self.gaps.iter().filter_map(Dropped::of).collect();
+    }
+
+    /// The gaps that are no mere omissions, each in one line.
+    pub(super) fn troubles(&self) -> impl Iterator<Item = String> {
+        let gaps = self.gaps.iter().cloned();
+        let gaps = gaps.filter(|it| !matches!(it.kind, GapKind::LeftOut | GapKind::Check));
+        gaps.map(|mut gap| {
+            gap.cause
+                .truncate(gap.cause.find('\n').unwrap_or(gap.cause.len()));
+            gap.to_string()
+        })
     }
 
     /// The violations.
@@ -278,17 +318,13 @@ impl fmt::Display for Summary {
         for state in &self.unconfirmed {
             writeln!(f, "unconfirmed: {state}")?;
         }
-        for gap in &self.gaps {
-            writeln!(f, "could not use {}", plain(&gap.to_string()))?;
+        for trouble in self.troubles() {
+            writeln!(f, "{}", plain(&trouble))?;
         }
-        for Dropped {
-            scenario, reason, ..
-        } in self
-            .dropped
-            .iter()
-            .filter(|it| it.fault.is_none() && it.scenario != FAILED_SWEEP)
-        {
-            writeln!(f, "dropped: {scenario}: {reason}")?;
+        for gap in &self.gaps {
+            if gap.kind == GapKind::LeftOut && gap.fault.is_none() {
+                writeln!(f, "dropped: {}: {}", gap.subject, gap.cause)?;
+            }
         }
         for pattern in &self.unmatched {
             writeln!(f, "no finding matches --known {pattern}")?;

@@ -6,6 +6,8 @@ use ordeal_store::verdict::{Incident, Property};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use ordeal_store::verdict::Results;
+
 use super::*;
 use crate::shrink::RecipeRecord;
 
@@ -325,4 +327,17 @@ fn a_plan_with_only_a_failing_workload_gets_another_or_keeps_it() {
             .map(|it| it.kind.name());
         assert_eq!(kinds.collect::<Vec<_>>(), [expected]);
     }
+}
+
+#[test]
+fn a_run_that_cannot_be_read_keeps_its_hunt_from_being_green() {
+    let mut hunted = Hunted::new(&["register"]);
+    let run = ordeal_store::sweeps::all_runs(hunted.store.path())
+        .unwrap()
+        .remove(0)
+        .1;
+    run.write("results.json", "damaged").unwrap();
+    let summary = hunted.summary(&[]);
+    assert!(summary.findings.is_empty() && summary.gaps[0].is_decisive());
+    assert_says(&summary, &["could not use the run", "cannot parse"]);
 }

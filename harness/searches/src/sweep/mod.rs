@@ -29,7 +29,7 @@ use ordeal_runner::{Plan, Progress};
 use ordeal_store::RunFolder;
 use ordeal_store::exit::UsageError;
 use ordeal_store::sweeps::{RECORDED, RUNS, STATES};
-use ordeal_store::verdict::Results;
+use ordeal_store::verdict::{Gap, GapKind, Results};
 use serde_json::json;
 
 use super::call_coverage::{CallCoverage, is_in_shard};
@@ -84,7 +84,7 @@ pub struct Sweep<'a> {
     plan: &'a Plan,
     options: Options,
     is_in_lab: bool,
-    notes: Vec<String>,
+    gaps: Vec<Gap>,
     pub folder: PathBuf,
     /// Set in a hunt, whose shards divide the cells.
     pub(crate) is_in_hunt: bool,
@@ -100,8 +100,8 @@ impl<'a> Sweep<'a> {
         mut options: Options,
         progress: &Progress,
     ) -> Result<Self> {
-        let mut notes = choose_models(plan, &mut options.models)?;
-        notes.extend(playbooks::unused_removals(plan));
+        let mut gaps = choose_models(plan, &mut options.models)?;
+        gaps.extend(playbooks::unused_removals(plan));
         place.check(plan)?;
         prepare_systems(plan, place.kind(), progress)?;
         let (folder, lock) = open_folder(place, plan, &options, progress)?;
@@ -109,7 +109,7 @@ impl<'a> Sweep<'a> {
             plan,
             options,
             is_in_lab: place.kind() == Kind::Lab,
-            notes,
+            gaps,
             folder,
             is_in_hunt: false,
             calls: None,
@@ -118,9 +118,9 @@ impl<'a> Sweep<'a> {
     }
 
     fn recorded(&self) -> Result<Option<RunFolder>> {
-        let name = fs::read_to_string(self.folder.join(RECORDED)).ok();
-        name.map(|it| RunFolder::open(&self.folder.join(RUNS), &it))
-            .transpose()
+        let file = self.folder.join(RECORDED);
+        let open = || RunFolder::open(&self.folder.join(RUNS), &fs::read_to_string(&file)?);
+        file.try_exists()?.then(open).transpose()
     }
 
     /// Records a run, unless the sweep has one. None if there is no time for that.
@@ -178,8 +178,8 @@ impl<'a> Sweep<'a> {
                 folder,
                 ..
             },
-            mut notes,
-        ) = (self, self.notes.clone());
+            mut gaps,
+        ) = (self, self.gaps.clone());
         let results: Results = recorded.read_json("results.json")?;
         if results.verdict == Verdict::Invalid {
             return Ok((
@@ -188,26 +188,27 @@ impl<'a> Sweep<'a> {
             ));
         }
         let missed = results.faults.iter().filter(|it| !it.is_effective());
-        notes.extend(missed.map(|it| {
-            format!(
+        gaps.extend(missed.map(|it| {
+            let cause = format!(
                 "the recorded run lacks a `{}`: {}",
                 it.kind,
                 it.description()
-            )
+            );
+            Gap::left_out("the recording", Some(&it.kind), cause)
         }));
 
         let timeline = Timeline::read(recorded, plan, self.is_in_lab)?;
-        notes.extend(
-            timeline
-                .flaw
-                .as_ref()
-                .map(|why| format!("no state is rebuilt, and each needs a real run: {why}")),
-        );
+        let of_recording = |cause| Gap::new(GapKind::File, "the recording".into(), cause, "");
+        gaps.extend(timeline.flaw.as_ref().map(|why| {
+            of_recording(format!(
+                "no state is rebuilt, and each needs a real run: {why}"
+            ))
+        }));
         if timeline.recordings.iter().any(|it| it.is_of_version_1) {
-            notes.push(
+            gaps.push(of_recording(
             "an earlier release began this sweep, so its power cuts keep the unsynced data of resized and allocated \
              files; begin a new one with another --store".into(),
-        );
+        ));
         }
         let points = order::sorted(&timeline, points::all(&timeline, &options.models));
         let shard = self.shard_of(&points);
@@ -229,8 +230,8 @@ impl<'a> Sweep<'a> {
             observer,
         };
         let worked = pool.map_or(Ok(()), |pool| {
-            for note in &notes {
-                pool.progress.log(&format!("note: {note}"));
+            for gap in &gaps {
+                pool.progress.log(&format!("note: {}", gap.cause));
             }
             let shown = Mutex::new((Instant::now(), BTreeSet::new()));
             work.work(pool, || {
@@ -243,12 +244,12 @@ impl<'a> Sweep<'a> {
                 }
             })
         });
-        Ok((Summary::new(folder, &work, &shard, notes)?, worked))
+        Ok((Summary::new(folder, &work, &shard, gaps)?, worked))
     }
 }
 
-/// Without a choice of the user, takes the usual models that the system promises to survive. Returns notes.
-fn choose_models(plan: &Plan, models: &mut BTreeSet<Model>) -> Result<Vec<String>> {
+/// Without a choice of the user, takes the usual models that the system promises to survive.
+fn choose_models(plan: &Plan, models: &mut BTreeSet<Model>) -> Result<Vec<Gap>> {
     let (promises, is_chosen) = (&plan.system.definition.promises, !models.is_empty());
     if !is_chosen {
         if let Some(why) = promises.exception("kill") {
@@ -263,17 +264,16 @@ fn choose_models(plan: &Plan, models: &mut BTreeSet<Model>) -> Result<Vec<String
     } else {
         "is left out"
     };
-    let mut notes = Vec::new();
+    let mut gaps = Vec::new();
     models.retain(|model| {
         let exception = promises.exception(model.fault());
-        notes.extend(
-            exception
-                .iter()
-                .map(|why| format!("the model {} {fate}, because {why}", model.name())),
-        );
+        gaps.extend(exception.iter().map(|why| {
+            let cause = format!("the model {} {fate}, because {why}", model.name());
+            Gap::left_out("the promises", Some(model.fault()), cause)
+        }));
         is_chosen || exception.is_none()
     });
-    Ok(notes)
+    Ok(gaps)
 }
 
 /// The sweep's folder in the store, and a lock on it. Its name depends on all that decides its states.

@@ -11,6 +11,7 @@ use ordeal_injector::{Call, DiskError};
 use ordeal_nemesis::{Damage, Disk, Fault, Names, PowerCut, Strict, Target};
 use ordeal_playbook::{Cue, FaultEntry, Faults, Loaded, Playbook, Time, When};
 use ordeal_runner::Plan;
+use ordeal_store::verdict::Gap;
 use ordeal_system::workload::{self, Load, WritesPerKey};
 use ordeal_yaml::units::{Count, Rate, Span};
 use serde_json::Value;
@@ -93,18 +94,19 @@ pub fn of_system(
     Ok(plan)
 }
 
-/// A note for each removal that the system defines, and that no workload uses.
-pub(super) fn unused_removals(plan: &Plan) -> Vec<String> {
+/// A gap for each removal that the system defines, and that no workload uses.
+pub(super) fn unused_removals(plan: &Plan) -> Vec<Gap> {
     let loads = &plan.loaded.playbook.workloads;
     let defined = plan.system.definition.operations.keys();
     let unused = defined.filter(|f| loads.iter().all(|it| !it.mix.contains_key(*f)));
-    let notes = unused.filter_map(|f| {
+    let gaps = unused.filter_map(|f| {
         let kind = loads.iter().find(|it| it.kind.is_removal(f))?.kind.name();
-        Some(format!(
+        let cause = format!(
             "`{f}` is not used; name it `{kind}.{f}` in the system file if it suits that workload"
-        ))
+        );
+        Some(Gap::left_out(&format!("the operation {f}"), None, cause))
     });
-    notes.collect()
+    gaps.collect()
 }
 
 fn changed(plan: &Plan, change: impl FnOnce(&mut Playbook)) -> Result<Plan> {

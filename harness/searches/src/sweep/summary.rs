@@ -16,8 +16,8 @@ use ordeal_store::RunFolder;
 use ordeal_store::exit::Exit;
 use ordeal_store::record::Setup;
 use ordeal_store::sweeps::{self, RUNS};
-use ordeal_store::verdict::Results;
 use ordeal_store::verdict::failure::Failure;
+use ordeal_store::verdict::{Gap, Results};
 use serde::Serialize;
 
 use super::agenda::Timing;
@@ -41,7 +41,10 @@ pub struct Summary {
     unconfirmed: Vec<FailingStates>,
     /// The classes whose call did not occur in any real run.
     not_reached: Vec<String>,
+    /// The causes of the gaps.
     notes: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    gaps: Vec<Gap>,
     /// Of the states that this command has rebuilt.
     timing: Timing,
     recorded_run: PathBuf,
@@ -223,6 +226,14 @@ fn found_elsewhere(folder: &Path, all: &[Attempts]) -> Result<Vec<FailingStates>
 }
 
 impl Summary {
+    fn with(gaps: Vec<Gap>) -> Summary {
+        Summary {
+            notes: gaps.iter().map(|it| it.cause.clone()).collect(),
+            gaps,
+            ..Summary::default()
+        }
+    }
+
     /// The summary of a sweep whose recorded run is invalid already.
     pub(super) fn of_recording(
         folder: &Path,
@@ -235,10 +246,10 @@ impl Summary {
             runs: 1,
             ..FailingStates::default()
         };
+        let cause = "no state was tried, because the recorded run is invalid; another --seed records a new one";
         let summary = Summary {
             findings: vec![finding.shown_by(recorded.path(), results)],
-            notes: vec!["no state was tried, because the recorded run is invalid; another --seed records a new one".into()],
-            ..Summary::default()
+            ..Summary::with(vec![Gap::left_out("the states", None, cause.into())])
         };
         summary.store(folder, plan, recorded)
     }
@@ -247,15 +258,14 @@ impl Summary {
         folder: &Path,
         work: &Work<'_>,
         shard: &[usize],
-        notes: Vec<String>,
+        gaps: Vec<Gap>,
     ) -> Result<Summary> {
         let (agenda, points) = (work.agenda(), work.points);
         let all = &agenda.outcomes.all;
         let mut summary = Summary {
             total: Counts::of(points, all, shard.iter()),
             timing: agenda.timing,
-            notes,
-            ..Summary::default()
+            ..Summary::with(gaps)
         };
         for model in shard
             .iter()

@@ -1,4 +1,6 @@
 //! Gaps: what Ordeal could not read, do or undo in a run or a search.
+//!
+//! The notes on an incomplete check, `not_checked`, a hunt's `dropped` and a sweep's `notes` are derived from these.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -18,10 +20,17 @@ pub struct Gap {
     pub file: Option<PathBuf>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub line: Option<usize>,
+    /// Empty if nothing needs to be done.
     pub next_step: String,
     /// The fault, property or stage that has depended on it. With one, the result is not valid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needed_by: Option<String>,
+    /// The property that was not checked, or only in part.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub property: Option<String>,
+    /// The kind of the fault, if a search has left only that out of its subject.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fault: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -37,6 +46,16 @@ pub enum GapKind {
     Contact,
     /// A stage of a search has failed.
     Stage,
+    /// A property was not checked, or only in part.
+    Check,
+    /// A fault's nodes were chosen without knowing their roles.
+    Target,
+    /// Something may be left on the hosts.
+    Cleanup,
+    /// A file of a run could not be written or read.
+    File,
+    /// A part of a search does not apply to the system.
+    LeftOut,
     /// A kind that this release does not know.
     #[serde(other)]
     Other,
@@ -52,6 +71,23 @@ impl Gap {
             line: None,
             next_step: next_step.to_owned(),
             needed_by: None,
+            property: None,
+            fault: None,
+        }
+    }
+
+    pub fn of_check(property: &str, cause: String, next_step: &str) -> Gap {
+        Gap {
+            property: Some(property.into()),
+            ..Gap::new(GapKind::Check, format!("`{property}`"), cause, next_step)
+        }
+    }
+
+    /// A part of a search, or only one kind of its faults, that is left out.
+    pub fn left_out(part: &str, fault: Option<&str>, cause: String) -> Gap {
+        Gap {
+            fault: fault.map(str::to_owned),
+            ..Gap::new(GapKind::LeftOut, part.into(), cause, "")
         }
     }
 
@@ -85,13 +121,24 @@ impl Gap {
 
 impl fmt::Display for Gap {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.subject)?;
+        let what = match self.kind {
+            GapKind::Check => "could not check all of",
+            GapKind::Target => "had to guess",
+            GapKind::Cleanup => "could not verify the end of",
+            GapKind::LeftOut => "left out",
+            _ => "could not use",
+        };
+        write!(f, "{what} {}", self.subject)?;
         if self.file.is_some() {
             write!(f, " ({})", self.place())?;
         }
         if let Some(needed_by) = &self.needed_by {
             write!(f, ", which {needed_by} needs")?;
         }
-        write!(f, ": {}; {}", self.cause, self.next_step)
+        write!(f, ": {}", self.cause)?;
+        if !self.next_step.is_empty() {
+            write!(f, "; {}", self.next_step)?;
+        }
+        Ok(())
     }
 }

@@ -247,13 +247,15 @@ pub struct GaugeSummary {
 impl Results {
     /// Derives the verdict from its parts.
     pub fn new(
-        properties: Vec<Property>,
+        mut properties: Vec<Property>,
         coverage: Vec<Coverage>,
         errors: Vec<String>,
         figures: Figures,
         faults: Vec<FaultRecord>,
         interrupted: Option<String>,
     ) -> Results {
+        let gaps = properties.iter_mut().flat_map(|it| it.gaps.drain(..));
+        let gaps = gaps.collect();
         Results {
             format: crate::version::FORMAT,
             verdict: Verdict::Unknown,
@@ -270,7 +272,7 @@ impl Results {
             interrupted,
             is_running: false,
         }
-        .decided()
+        .with_gaps(gaps)
     }
 
     /// The results of a run that has not written any: it is still running, or the harness was killed. They
@@ -295,8 +297,16 @@ impl Results {
         self.decided()
     }
 
+    /// A gap in a check also becomes a note of its property, or an entry of `not_checked` if there is no such property.
     #[must_use]
     pub fn with_gaps(mut self, gaps: Vec<Gap>) -> Results {
+        for gap in &gaps {
+            let Some(name) = &gap.property else { continue };
+            match self.properties.iter_mut().find(|it| it.name == *name) {
+                Some(property) => property.report.notes.push(gap.cause.clone()),
+                None => _ = self.not_checked.insert(name.clone(), gap.cause.clone()),
+            }
+        }
         self.gaps.extend(gaps);
         self.decided()
     }
@@ -306,6 +316,11 @@ impl Results {
         self.properties
             .iter()
             .find(|it| it.kind == PropertyKind::Progress)
+    }
+
+    /// The gaps that no property tells of.
+    pub fn other_gaps(&self) -> impl Iterator<Item = &Gap> {
+        self.gaps.iter().filter(|it| it.property.is_none())
     }
 
     /// The first gap that keeps the run from being valid.
@@ -394,6 +409,28 @@ mod tests {
             .map(|verdict| Property::new("set", verdict, Some(verdict.name().into())));
         let results = Results::unfinished(false).with_properties(properties.into());
         assert_eq!(results.reason().unwrap(), "set: invalid");
+    }
+
+    #[test]
+    fn notes_and_unchecked_properties_are_views_of_the_gaps() {
+        let mut partial = property(Verdict::Valid);
+        partial.add_gap("n2 was never read".into(), "");
+        let results = Results::new(
+            vec![partial],
+            vec![],
+            vec![],
+            Figures::default(),
+            vec![],
+            None,
+        )
+        .with_gaps(vec![Gap::of_check(REPLICAS, "n2 lags".into(), "")]);
+        assert_eq!(results.gaps.len(), 2);
+        assert_eq!(results.properties[0].report.notes, ["n2 was never read"]);
+        assert_eq!(
+            results.not_checked,
+            [(REPLICAS.into(), "n2 lags".into())].into()
+        );
+        assert_eq!(results.exit_code, 0);
     }
 
     #[test]

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::details::{Ground, NodeEvidence, Sighting};
+use super::gaps::Gap;
 use super::{
     ASSERTIONS, AVAILABILITY, COMMAND, CRASHES, DaemonExit, INVARIANTS, RECOVERY, REPLICAS,
 };
@@ -41,6 +42,9 @@ pub struct Property {
     /// What the harness saw on the nodes, the most important first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub evidence: Vec<NodeEvidence>,
+    /// What its check has lacked. [`Results`](super::Results) take these over.
+    #[serde(skip)]
+    pub gaps: Vec<Gap>,
     /// The checker's report, as `ordeal check --json` prints it.
     #[schemars(with = "Value")]
     pub report: Report,
@@ -120,6 +124,7 @@ impl Property {
             is_waived: false,
             is_of_earlier_release: false,
             evidence: Vec::new(),
+            gaps: Vec::new(),
             verdict: report.verdict,
             reason: report.reason.clone().unwrap_or_default(),
             report,
@@ -157,6 +162,11 @@ impl Property {
     pub fn explain_with(&mut self, evidence: Vec<NodeEvidence>) {
         self.report.explanation = evidence.iter().flat_map(NodeEvidence::steps).collect();
         self.evidence = evidence;
+    }
+
+    /// Records that it was only checked in part.
+    pub fn add_gap(&mut self, cause: String, next_step: &str) {
+        self.gaps.push(Gap::of_check(&self.name, cause, next_step));
     }
 
     /// Notes that the playbook allows what was found, with this key of `expect`.

@@ -163,8 +163,7 @@ pub(crate) fn shortened(lines: &[String], lines_max: usize) -> Vec<String> {
 /// What limits a verdict without being a violation: gaps, checks that did not happen, anomalies that are no
 /// violations, and the checker's notes.
 pub(crate) fn remarks(results: &Results) -> Vec<String> {
-    let gaps = results.gaps.iter();
-    let mut remarks: Vec<String> = gaps.map(|gap| format!("could not use {gap}")).collect();
+    let mut remarks: Vec<String> = results.other_gaps().map(ToString::to_string).collect();
     for property in &results.properties {
         let mut lines = property.report.notes.clone();
         for finding in property.findings().iter().filter(|it| !is_serious(it)) {

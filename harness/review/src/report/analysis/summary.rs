@@ -151,11 +151,7 @@ fn banner(results: &Results, timeline: &Timeline, faults: &[FaultView]) -> Banne
         return Banner::of_property("Unknown", property);
     }
     if let Some(gap) = results.decisive_gap() {
-        return Banner::new(
-            "Incomplete",
-            Verdict::Unknown,
-            format!("Ordeal could not use {gap}."),
-        );
+        return Banner::new("Incomplete", Verdict::Unknown, format!("Ordeal {gap}."));
     }
     let missed = results.missed_goals();
     let missed: Vec<&str> = missed.map(|goal| goal.name.as_str()).collect();
@@ -254,7 +250,7 @@ fn harness(results: &Results) -> Part {
             Some(when) => (Verdict::Unknown, format!("interrupted: {when}")),
             None => match results.figures.client_restarts as usize {
                 0 if results.decisive_gap().is_some() => {
-                    (Verdict::Unknown, many(results.gaps.len(), "gap"))
+                    (Verdict::Unknown, many(results.other_gaps().count(), "gap"))
                 }
                 0 => (Verdict::Valid, "no errors".to_owned()),
                 restarts => (Verdict::Unknown, many(restarts, "client restart")),

@@ -127,12 +127,7 @@ impl Report {
                 ));
             }
         }
-        notes.extend(
-            results
-                .gaps
-                .iter()
-                .map(|gap| format!("could not use {gap}")),
-        );
+        notes.extend(results.other_gaps().map(ToString::to_string));
         let mut notes: Vec<String> = notes
             .iter()
             .map(|it| format!("  {}", plain(&clip(it, LINE_BYTES_MAX))))

@@ -94,8 +94,8 @@ fn judge(observed: &Observed, nodes: usize) -> Property {
     let nodes = observed.errors.keys();
     let unread = names::join(nodes.filter(|it| !observed.sampled.contains(*it)), ", ");
     if !unread.is_empty() {
-        let note = format!("the state of {unread} was never read");
-        property.report.notes.push(note);
+        let cause = format!("the state of {unread} was never read");
+        property.add_gap(cause, "check `raft:` with `ordeal try`");
     }
     property
 }

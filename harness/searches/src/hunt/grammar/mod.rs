@@ -22,6 +22,7 @@ use anyhow::{Context, Error, Result, ensure};
 use ordeal_nemesis::Target;
 use ordeal_playbook::{FaultEntry, Time, When};
 use ordeal_runner::Plan;
+use ordeal_store::verdict::Gap;
 use ordeal_system::workload::{Kind, Load};
 use ordeal_yaml::source::Source;
 use ordeal_yaml::units::{Count, Rate, Span};
@@ -30,7 +31,7 @@ use rand::{Rng, RngExt};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::subject::{Dropped, Subject};
+use super::subject::Subject;
 use crate::promises::{Draft, Unsupported};
 use acts::Acts;
 use moments::Calls;
@@ -143,7 +144,7 @@ pub(super) fn kinds() -> Vec<String> {
 
 impl Grammar {
     /// Also returns the faults that no size of cluster supports.
-    pub(super) fn new(subject: &Subject) -> Result<(Grammar, Vec<Dropped>)> {
+    pub(super) fn new(subject: &Subject) -> Result<(Grammar, Vec<Gap>)> {
         let (mut templates, definition) = (Templates::standard(), &subject.system.definition);
         let promises = &definition.promises;
         for template in &mut templates.faults {
@@ -174,11 +175,9 @@ impl Grammar {
                 };
                 match reason {
                     None => usable.push(template.clone()),
-                    Some(reason) if Some(&nodes) == subject.sizes.last() => dropped.push(Dropped {
-                        scenario: NAME.into(),
-                        fault: Some(template.kind().into()),
-                        reason,
-                    }),
+                    Some(reason) if Some(&nodes) == subject.sizes.last() => {
+                        dropped.push(Gap::left_out(NAME, Some(template.kind()), reason));
+                    }
                     Some(_) => {}
                 }
             }
