@@ -8,6 +8,7 @@
     reason = "they panic if the output is closed"
 )]
 
+pub mod checking;
 mod commit;
 pub mod exit;
 pub mod record;

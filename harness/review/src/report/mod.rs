@@ -7,6 +7,7 @@
 mod analysis;
 mod folder;
 mod formats;
+mod former_proofs;
 mod history_file;
 mod text;
 
@@ -61,10 +62,9 @@ impl Report {
     /// Like [`Self::read`], but the page has full detail around one second of the run, instead of
     /// around violations and faults.
     pub fn read_at(path: &Path, second: Option<f64>) -> Result<Self> {
-        Self::of(
-            Folder::read(path)?,
-            second.map(|second| (second * 1e9) as u64),
-        )
+        let mut folder = Folder::read(path)?;
+        former_proofs::renew(&mut folder);
+        Self::of(folder, second.map(|second| (second * 1e9) as u64))
     }
 
     /// The report on a run that has just finished. Only the history is read from its folder.

@@ -3,13 +3,12 @@
 use std::path::Path;
 use std::rc::Rc;
 
-use anyhow::{Context, Result};
-use ordeal_checker::history::{self, ReadOptions};
+use anyhow::Result;
 use ordeal_checker::transactions::Expect;
-use ordeal_checker::{Model, Options, Report, Source, Task, Uncertainty, Verdict, check_source};
+use ordeal_checker::{Model, Report, Verdict};
+use ordeal_store::checking::check_history;
 use ordeal_store::record::Part;
 use ordeal_store::verdict::{FaultRecord, Ground, Property, PropertyKind};
-use ordeal_system::workload::Kind;
 
 use super::program::{Judge, model_name};
 
@@ -21,20 +20,6 @@ pub fn check_reliable(part: &Part) -> Result<(), String> {
         ))
     };
     part.unreliable.as_ref().map_or(Ok(()), why)
-}
-
-/// How to check a workload's part of a history against a model.
-pub(super) fn options(part: &Part, model: Model) -> Options {
-    let mut options = Options::new(model);
-    if part.model == Some(model) {
-        options.initial = part.initial.clone();
-    }
-    options.bank.total = Kind::named(&part.kind).and_then(Kind::total);
-    options.bank.negative_balances = options.bank.total.is_some();
-    if let Some(level) = part.level {
-        options.set_level(level);
-    }
-    options
 }
 
 /// One of the checks of a workload.
@@ -119,30 +104,15 @@ fn property(part: &Part, is_first: bool, model: Option<Model>, report: Report) -
 
 /// Checks every part of the history in the folder of a run. This executes the run's programs.
 pub fn judge(run: &Path, parts: &[Part], faults: &[FaultRecord]) -> Result<Vec<Property>> {
-    let what = || format!("cannot read the history in {}", run.display());
-    let source = Source {
-        input: &mut history::open(run).with_context(what)?.0,
-        options: ReadOptions {
-            independent: Some(false),
-            ..ReadOptions::default()
-        },
-        renames: &[],
-        folder: run,
-    };
     let checks: Vec<_> = parts.iter().map(|it| (it, Check::all(run, it))).collect();
     let mut tasks = Vec::new();
     for (part, checks) in &checks {
         for program in checks.iter().flatten().flat_map(|it| &it.program) {
             program.set_faults(faults);
         }
-        tasks.extend(
-            checks
-                .iter()
-                .flatten()
-                .map(|it| task(part, parts, it.model)),
-        );
+        tasks.extend(checks.iter().flatten().map(|it| part.task(parts, it.model)));
     }
-    let mut reports = check_source(source, &tasks).with_context(what)?.into_iter();
+    let mut reports = check_history(run, &tasks)?.into_iter();
     let mut properties = Vec::new();
     for (part, checks) in checks {
         for (at, check) in checks.into_iter().enumerate() {
@@ -177,28 +147,6 @@ fn doubt_durability(mut report: Report) -> Report {
         report.verdict = Verdict::Unknown;
     }
     report
-}
-
-/// The clock uncertainty that a valid verdict must allow for.
-pub fn uncertainty(part: &Part) -> Option<Uncertainty> {
-    Some(Uncertainty {
-        by_second_ns: part.uncertainty_ns.clone()?,
-        advice: "a tighter bound needs faster round trips: run `ordeal` closer to the client hosts, \
-                 or use only one; to accept the uncertainty, set `expect.clock_uncertainty`",
-    })
-}
-
-/// The check of one of the workloads of a run against a model.
-pub fn task<'a>(part: &'a Part, all: &[Part], model: Model) -> Task<'a> {
-    let mut task = Task {
-        options: options(part, model),
-        processes: None,
-    };
-    task.options.uncertainty = uncertainty(part);
-    if all.len() > 1 {
-        task.processes = Some(Box::new(|process| part.has(process)));
-    }
-    task
 }
 
 #[cfg(test)]

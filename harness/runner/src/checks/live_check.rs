@@ -20,7 +20,7 @@ use ordeal_store::verdict::Property;
 use serde_json::{Value, json};
 use tokio::sync::oneshot::{self, Sender};
 
-use super::judge::{self, Check};
+use super::judge::Check;
 use crate::ending::{Cause, Ending};
 use crate::monitors::lifecycle::Monitor;
 
@@ -119,7 +119,7 @@ impl Workload {
         }
         self.checked = self.history.len();
         let violation = self.checks.iter().find_map(|it| {
-            let mut options = judge::options(&self.part, it.model);
+            let mut options = self.part.checker_options(it.model);
             options.threads = Some(1);
             options.explain = symptom.is_some();
             options.budget.time = CHECK_TIME_MAX;

@@ -291,7 +291,7 @@ impl Check {
             judge::check_reliable(part)?;
             let own = part.model.filter(|_| given.is_empty());
             let models = given.iter().copied().chain(own);
-            tasks.extend(models.map(|model| judge::task(part, recorded, model)));
+            tasks.extend(models.map(|model| part.task(recorded, model)));
         }
         if !recorded.iter().any(|part| is_wanted(&part)) {
             let automatic = given.is_empty().then_some(match self.level {
@@ -300,7 +300,7 @@ impl Check {
             });
             tasks.extend(given.into_iter().chain(automatic).map(|model| {
                 let mut options = Options::new(model);
-                options.uncertainty = recorded.first().and_then(judge::uncertainty);
+                options.uncertainty = recorded.first().and_then(Part::uncertainty);
                 let processes = None;
                 Task { options, processes }
             }));
