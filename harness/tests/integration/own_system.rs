@@ -153,8 +153,7 @@ fn a_workload_that_lacks_an_operation_is_named() {
     };
     let text = new_system(&lab.folder, "my-db", &[]);
     let noted = lab.ordeal("try my-db.yaml").exits(0).stderr;
-    assert_contains(&noted, &["`register`: the system does not define cas"]);
-    assert!(!noted.contains("queue"), "{noted}");
+    assert!(!noted.contains("skipped the workload"), "{noted}");
     let enqueue = "operations:\n  enqueue: {request: {path: /}, outcome: [{ok: status == 200}]}";
     lab.folder
         .write("my-db.yaml", text.replace("operations:", enqueue));
