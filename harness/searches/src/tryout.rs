@@ -123,8 +123,8 @@ pub fn plan(
         let is_defined = |f: &&str| system.check_operations(kind, [*f].into_iter()).is_ok();
         let (defined, missing): (Vec<&str>, Vec<&str>) =
             load.kind.needs(load).partition(is_defined);
-        // A single shared name, such as `read`, does not show that the workload is meant.
-        if is_promised(&load) || defined.len() > 1 || defined.iter().any(|f| !tried.contains(f)) {
+        // Names that another workload uses, such as `read` and `write`, do not show that this one is meant.
+        if is_promised(&load) || defined.iter().any(|f| !tried.contains(f)) {
             note(format_args!(
                 "note: skipped the workload `{kind}`: the system does not define {}; a playbook can do without that, with `mix:`",
                 missing.join(", ")

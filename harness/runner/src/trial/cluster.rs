@@ -22,6 +22,14 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// A probe's key in the system file, and the answer of a node.
 type Answer = (&'static str, Result<String, ProbeError>);
 
+/// Names the probe `ready` after a deployment has failed, if a node answers it without passing.
+pub(super) async fn hint_on_readiness(plan: &Plan, probes: &Probes) -> String {
+    if probes.refutes_readiness(plan.system.first_server()).await {
+        return format!(", and {} may be wrong", plan.system.name_key(&["ready"]));
+    }
+    String::new()
+}
+
 /// A row for each probe and node. A probe passes if it works on one node: followers may know less.
 pub(super) async fn probes(plan: &Plan, probes: &Arc<Probes>) -> Result<Vec<TriedOperation>> {
     let members = Members::new(Arc::clone(&plan.system), Arc::clone(probes), None);
@@ -81,8 +89,11 @@ pub(super) async fn probes(plan: &Plan, probes: &Arc<Probes>) -> Result<Vec<Trie
                     row.outcome = format!("fail {}", causes.join("\n"));
                 } else if *key == "leader" && leaders.len() > 1 {
                     row.is_limited = true;
-                    row.outcome +=
-                        "\nother nodes name another leader, so describe the shards in `groups`";
+                    row.outcome = format!(
+                        "{}\nother nodes name another leader: check {}, and that the nodes form one cluster; shards need `groups`",
+                        row.outcome,
+                        plan.system.name_key(&["leader", "answer"])
+                    );
                 }
                 rows.push((*key, row));
             }
@@ -258,7 +269,11 @@ pub(super) async fn restart(
             promises.fails_over == Some(false),
             "`promises.fails_over` is false, so no run expects one either",
         ),
-        (leader.is_none(), "it needs a `leader` that works"),
+        (
+            !system.definition.has_leader(),
+            "the system file has no `leader`",
+        ),
+        (leader.is_none(), "no node names a leader"),
         (
             system.servers().len() < 3,
             "it needs three nodes: set `promises.nodes`, or use --nodes",

@@ -7,7 +7,7 @@ use std::fmt::Display;
 use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use ordeal_control::Control;
 use ordeal_control::cluster::Cluster;
 use ordeal_system::{Deployment, Exchange, Probes};
@@ -25,6 +25,8 @@ pub struct TriedOperation {
     pub is_ok: bool,
     /// True for something that need not be a mistake, but is doubtful or stays untested.
     pub is_limited: bool,
+    /// True if it was not tried.
+    pub is_skipped: bool,
     /// `ok`, `fail` or `info`, with the result or the error.
     pub outcome: String,
     /// Why the answer cannot be used.
@@ -43,6 +45,7 @@ impl TriedOperation {
             exchange: Exchange::default(),
             is_ok: answer.is_ok(),
             is_limited: false,
+            is_skipped: false,
             outcome: answer.map_or_else(|why| format!("fail {why}"), |it| format!("ok {it}")),
             problem: None,
         }
@@ -51,6 +54,7 @@ impl TriedOperation {
     pub fn skipped(kind: &'static str, what: &str, why: &str) -> Self {
         Self {
             is_limited: true,
+            is_skipped: true,
             outcome: format!("info skipped: {why}"),
             ..Self::new(kind, what.into(), Ok::<_, &str>(""))
         }
@@ -71,8 +75,10 @@ pub async fn try_operations(
     let probes = Arc::new(probes.map_err(anyhow::Error::msg)?);
     let trying = async {
         progress.phase("deploy");
-        let deployed = deployment.up(&probes).await;
-        deployed.context("cannot deploy the system")?;
+        if let Err(error) = deployment.up(&probes).await {
+            let hint = cluster::hint_on_readiness(plan, &probes).await;
+            return Err(error.context(format!("cannot deploy the system{hint}")));
+        }
         progress.phase("try the probes");
         let answers = cluster::probes(plan, &probes).await?;
         let leader = probes.leader().await;

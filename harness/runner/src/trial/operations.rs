@@ -1,5 +1,6 @@
 //! The trial of a workload's operations: before any write, at the leader, and at another node.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -132,6 +133,7 @@ impl Caller<'_> {
             exchange,
             is_ok: answer.outcome == Outcome::Ok && problem.is_none(),
             is_limited: false,
+            is_skipped: false,
             outcome: outcome.trim_end().to_owned(),
             problem,
         };
@@ -195,6 +197,8 @@ impl Caller<'_> {
             row.problem.is_some() || row.is_ok && !found_nothing
         };
         let mut kept: Vec<Attempt> = Vec::new();
+        // By key: its last change, unless that has a row.
+        let mut hidden = BTreeMap::new();
         for _ in 0..OPERATIONS_MAX {
             if kept.len() == wanted && kept.iter().all(is_telling) {
                 break;
@@ -205,7 +209,11 @@ impl Caller<'_> {
             let Some(invocation) = generator.next() else {
                 break;
             };
-            let attempt = self.call(&invocation).await?;
+            let mut attempt = self.call(&invocation).await?;
+            let is_read = kind.is_read_only(&invocation);
+            if let Some(change) = hidden.get(&invocation.key).filter(|_| is_read) {
+                attempt.row.operation = format!("{} after {change}", attempt.row.operation);
+            }
             let answer = &attempt.answer;
             let completion = match (
                 answer.outcome,
@@ -220,10 +228,12 @@ impl Caller<'_> {
                 generator.failed_with(&invocation, error);
             }
             kept.retain(|earlier| earlier.invocation.f != invocation.f || is_telling(earlier));
-            if kept
-                .iter()
-                .all(|earlier| earlier.invocation.f != invocation.f)
-            {
+            let is_kept = kept.iter().all(|it| it.invocation.f != invocation.f);
+            if !is_read && answer.outcome != Outcome::Fail {
+                hidden.remove(&invocation.key);
+                hidden.extend((!is_kept).then(|| (invocation.key.clone(), describe(&invocation))));
+            }
+            if is_kept {
                 kept.push(attempt);
             }
         }

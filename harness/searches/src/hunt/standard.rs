@@ -36,7 +36,16 @@ impl Search {
 
     /// What it leaves out whatever its runs show, each with the reason.
     pub(crate) fn omissions(&self) -> Vec<(String, String)> {
+        let is_used = |fault: &str| {
+            self.grammar
+                .iter()
+                .flat_map(Grammar::fault_kinds)
+                .any(|it| it == fault)
+        };
         let dropped = self.dropped.iter().map(|dropped| match &dropped.fault {
+            Some(fault) if is_used(fault) => {
+                (format!("some forms of {fault}"), dropped.cause.clone())
+            }
             Some(fault) => (format!("the fault {fault}"), dropped.cause.clone()),
             None => (dropped.subject.clone(), dropped.cause.clone()),
         });

@@ -87,6 +87,7 @@ fn text(tried: &[TriedOperation]) -> String {
     for one in tried {
         let mark = match (one.is_ok, one.is_limited) {
             (true, false) => "✓",
+            (true, true) if one.workload == "hunt" => "·",
             (true, true) => "!",
             (false, _) => "✗",
         };
@@ -101,8 +102,11 @@ fn text(tried: &[TriedOperation]) -> String {
     }
     let failed = tried.iter().filter(|one| !one.is_ok).count();
     let summary = match failed {
+        0 if tried.iter().any(|one| one.is_limited && !one.is_skipped) => {
+            "Nothing has failed, but some answers are doubtful; see the rows with !.".to_owned()
+        }
         0 if tried.iter().any(|one| one.is_limited) => {
-            "No mistake was found. The rows with ! show what is doubtful, or stays untested."
+            "No mistake was found. Rows with ! stay untested, and a hunt leaves out those with ·."
                 .to_owned()
         }
         0 => "Everything has succeeded.".to_owned(),

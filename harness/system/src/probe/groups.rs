@@ -259,9 +259,11 @@ impl Probes {
             if Instant::now() >= deadline {
                 let within = within.as_secs_f64();
                 let answers = self.describe_leaders().await;
+                let section = self.groups.as_ref().map_or("leader", |it| it.keys()[0]);
+                let key = self.system.name_key(&[section]);
                 return Err(format!(
-                    "timed out after {within} s waiting for a leader; if a command must form the \
-                     cluster first, put it in `once: {{init: …}}`{answers}"
+                    "timed out after {within} s waiting for a leader; check {key}, and if a command must \
+                     form the cluster first, put it in `once: {{init: …}}`{answers}"
                 ));
             }
             tokio::time::sleep(PROBE_INTERVAL).await;
@@ -279,16 +281,17 @@ impl Probes {
                 Ok(sent) => sent,
                 Err(why) => return format!("\n{}: {why}", node.name),
             };
-            let unfit = probe.read(&self.system, &variables).err();
-            let (key, answer) = unfit.unwrap_or_else(|| {
-                let answer = probe.list.eval(&variables);
-                (
-                    probe.keys()[1],
-                    answer.map_or_else(|why| why, |it| format!("{it:?}")),
-                )
-            });
+            let first_key = probe.keys()[1];
+            let result = match (
+                probe.read(&self.system, &variables),
+                probe.list.eval(&variables),
+            ) {
+                (Err((key, why)), _) => format!("`{key}` fails: {why}"),
+                (Ok(_), Err(why)) => format!("`{first_key}` fails: {why}"),
+                (Ok(_), Ok(answer)) => format!("`{first_key}` is {answer:?}"),
+            };
             let (name, summary) = (&node.name, response.summary());
-            format!("\n{name}: its last response has {summary}, so `{key}` is {answer}")
+            format!("\n{name}: its last response has {summary}, so {result}")
         });
         join_all(lines).await.concat()
     }

@@ -167,6 +167,18 @@ impl Probes {
         self.check_ready(node, &self.readiness(node)).await
     }
 
+    /// True if a node gives a response to the system's own `ready` that does not count as ready.
+    pub async fn refutes_readiness(&self, node: &Node) -> bool {
+        let sent = self.send(&self.ready.query, node).await;
+        sent.is_ok_and(|(_, variables)| {
+            !self
+                .ready
+                .answer
+                .eval(&variables)
+                .is_ok_and(|it| it.is_true())
+        })
+    }
+
     pub async fn is_ready(&self, node: &Node) -> bool {
         self.ask_ready(node).await.is_ok()
     }
