@@ -254,7 +254,12 @@ impl Probes {
         let probe = self.state.as_ref()?;
         let sent = self.send_as("state", &probe.query, node).await;
         Some(sent.and_then(|(response, variables)| {
-            let answer = response.read(&probe.answer, &variables);
+            // All nodes give the same error, so an expression could make equal data of it.
+            let answer = if response.is_success {
+                response.read(&probe.answer, &variables)
+            } else {
+                Err(response.unfit("an error shows no data"))
+            };
             let state =
                 answer.and_then(|it| position_and_hash(&it).map_err(|why| response.unfit(&why)));
             self.note(&["state"], node, &response, &state);
@@ -311,6 +316,7 @@ fn position_and_hash(answer: &Value) -> Result<(String, String), String> {
         [position, hash]
             if answer.kind() != ValueKind::String
                 && !position.is_undefined()
+                && position.as_str() != Some("")
                 && !hash.is_undefined() =>
         {
             Ok((position.to_string(), hash.to_string()))

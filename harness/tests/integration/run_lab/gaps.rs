@@ -46,6 +46,20 @@ fn a_mistake_in_a_probe_is_named_and_decides_only_if_a_fault_needs_it() {
 }
 
 #[test]
+fn replicas_are_not_equal_because_they_give_the_same_error() {
+    let Some(lab) = Lab::up("same-error", 3) else {
+        return;
+    };
+    let system = "{extends: raft-node, state: {http: {path: /absent}, answer: '[status, text]'}}";
+    lab.folder.write("system.yaml", system);
+    let output = lab.run(&playbook("")).exits(2);
+    assert_contains(
+        &output.stdout,
+        &["cannot read the state of any node", "404"],
+    );
+}
+
+#[test]
 fn lint_refuses_a_method_and_a_name_that_is_a_path() {
     let folder = Folder::new();
     for (system, why) in [
