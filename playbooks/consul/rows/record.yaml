@@ -19,3 +19,13 @@ runs:
   - playbook: ../record/consul-index.yaml
     set: {system.version: "1.7.3"}
     labels: {bug: "7826", system: Consul, version: "1.7.3", setting: each value stored once}
+
+  - playbook: ../record/consul-hanging-disk.yaml
+    set: {system.version: "1.7.3"}
+    labels: {bug: "3552", system: Consul, version: "1.7.3", setting: the leader's disk hangs,
+             report: "https://github.com/hashicorp/consul/issues/3552"}
+    verdict: invalid
+    symptom: "^unavailable:"
+  - playbook: ../record/consul-hanging-disk.yaml
+    set: {system.version: "1.7.3", on: the-follower}
+    labels: {bug: "3552", system: Consul, version: "1.7.3", setting: a follower's disk hangs}
