@@ -51,6 +51,7 @@ pub(super) fn record_plan(plan: &Plan, folder: &RunFolder) -> Result<()> {
         faults: playbook.faults.iter().map(|it| json!(it)).collect(),
         servers: has_version.then(ServerVersions::default),
         about: playbook.about.clone(),
+        about_system: plan.system.definition.about.clone(),
         system: Some(StoredSystem {
             file: copy_files(plan, folder)?,
             nodes: plan.system.nodes.clone(),

@@ -113,6 +113,9 @@ pub struct Setup {
     /// The playbook's `about`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub about: String,
+    /// The system file's `about`.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub about_system: String,
     /// None for a run that did not record it.
     pub system: Option<StoredSystem>,
     /// Set if the nodes are services. The run then has their resolved file, too.

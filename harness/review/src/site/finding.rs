@@ -55,6 +55,7 @@ pub(super) fn page(store: &Path, finding: &Finding, all: &[Finding]) -> Result<S
     let path = report.folder.absolute();
     let values = context! {
         finding => Serde(finding),
+        abouts => Serde(report.folder.setup.as_ref().map(|it| [&it.about_system, &it.about])),
         related => related.collect::<Vec<_>>(),
         rule => failure.anomaly().and_then(RaftRule::named).map(|it| it.demand),
         warnings => Serde(notable_logs(&report.folder)),

@@ -38,9 +38,9 @@ pub(crate) struct Circumstances {
     /// The wrong answers, if they can be told in a sentence.
     #[serde(skip)]
     pub(super) answers: Option<String>,
-    /// For a lost write: the time of its acknowledgement, and that in words.
+    /// For a lost write: the time of its acknowledgement, that in words, and the node that gave it.
     #[serde(skip)]
-    pub(super) write: Option<(u64, String)>,
+    pub(super) write: Option<(u64, String, Option<String>)>,
 }
 
 impl Circumstances {
@@ -88,6 +88,7 @@ impl Circumstances {
             (
                 op.time,
                 format!("{} acknowledged {}.", cluster.node(op, ops), call(op)),
+                op.node.clone(),
             )
         });
         Some(Self {

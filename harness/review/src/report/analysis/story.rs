@@ -110,7 +110,7 @@ pub(crate) fn tell(report: &Report, symptoms: &[Symptom]) -> Vec<Event> {
         written_ns: write.map(|it| it.0),
     };
     let (told, others) = focus.choose(before);
-    let mut events = Vec::from_iter(write.map(|(time_ns, text)| Event::at(*time_ns, text)));
+    let mut events = Vec::from_iter(write.map(|(time_ns, text, _)| Event::at(*time_ns, text)));
     if told.is_empty() {
         events.push(Event::at(
             0,
@@ -118,14 +118,28 @@ pub(crate) fn tell(report: &Report, symptoms: &[Symptom]) -> Vec<Event> {
         ));
     }
     events.extend([others, between].iter().filter_map(|it| left_out(it)));
-    events.extend(told.iter().map(|it| Event {
-        fault: Some(it.number),
-        ..Event::at(it.start_ns, &plainly(it))
+    let answer = write.and_then(|(time_ns, _, node)| Some((*time_ns, node.as_ref()?)));
+    events.extend(told.iter().map(|it| {
+        let period = it.start_ns..it.end_ns;
+        let by_victim =
+            answer.filter(|(_, node)| it.outage == Some(Outage::Down) && it.targets.contains(node));
+        Event {
+            fault: Some(it.number),
+            ..Event::at(struck_ns(period, by_victim.map(|it| it.0)), &plainly(it))
+        }
     }));
     events.extend(symptoms.iter().map(Symptom::event));
     events.extend(aftermath(report, last.time_ns));
     events.sort_by_key(|it| (it.time_ns, it.is_symptom));
     events
+}
+
+/// A fault begins when Ordeal asks for it. If the node that it ends has answered after that, it struck no earlier.
+fn struck_ns(period: std::ops::Range<u64>, answered_ns: Option<u64>) -> u64 {
+    let first_half = period.start..period.start.midpoint(period.end);
+    answered_ns
+        .filter(|it| first_half.contains(it))
+        .unwrap_or(period.start)
 }
 
 fn left_out(faults: &[&FaultView]) -> Option<Event> {
@@ -303,5 +317,13 @@ mod tests {
                 .unwrap(),
             "crashes: commit 1059 is out of range"
         );
+    }
+
+    #[test]
+    fn a_node_is_not_told_as_dead_before_its_last_answer() {
+        assert_eq!(struck_ns(100..400, Some(120)), 120);
+        for answered_ns in [None, Some(90), Some(390)] {
+            assert_eq!(struck_ns(100..400, answered_ns), 100);
+        }
     }
 }
