@@ -228,9 +228,13 @@ mod tests {
             let mut plans = found(&["sweep".into()]).unwrap().sweeps;
             plans.extend(fixed.plans);
             plans.push(crate::tryout::plan(system, &BTreeMap::new(), Some(3), &[]).unwrap());
-            let dropped = serde_json::to_string(&Vec::from_iter(
-                fixed.dropped.iter().filter_map(Dropped::of),
-            ))
+            let dropped = serde_json::to_string(
+                &fixed
+                    .dropped
+                    .iter()
+                    .filter_map(Dropped::of)
+                    .collect::<Vec<_>>(),
+            )
             .unwrap();
             let lines = plans.iter().map(reference::describe);
             lines.chain([dropped]).collect()

@@ -326,7 +326,7 @@ fn a_seed_keeps_its_basics_and_episodes() {
             subject.hosts = hosts.split_whitespace().map(str::to_owned).collect();
             let (grammar, dropped) = Grammar::new(&subject).unwrap();
             let dropped = dropped.iter().filter_map(crate::hunt::summary::Dropped::of);
-            lines.push(serde_json::to_string(&Vec::from_iter(dropped)).unwrap());
+            lines.push(serde_json::to_string(&dropped.collect::<Vec<_>>()).unwrap());
             let mut plans = vec![grammar.largest().unwrap()];
             let mut random = ordeal_system::generator::random(seed, "test", 0);
             for number in 0..grammar.basics() {
