@@ -19,7 +19,7 @@ pub(crate) struct Readback(BTreeMap<usize, Reads>);
 struct Reads {
     /// The keys with an acknowledged write.
     written: HashSet<String>,
-    /// True if any read has succeeded, which shows that the system file is right.
+    /// True if a read has returned a value, which shows that the system file is right. Another rule says that there is none.
     has_read: bool,
     /// For each key with a final read: true if one succeeded.
     keys: BTreeMap<String, bool>,
@@ -95,7 +95,8 @@ impl Readback {
     pub(super) fn count(&mut self, period: Period, time_ns: u64, line: Line<'_>, op: &Measurement) {
         let reads = self.0.entry(op.workload).or_default();
         if op.outcome == Outcome::Ok {
-            reads.has_read |= op.access != Access::Write;
+            reads.has_read |=
+                op.access != Access::Write && line.f != "cas" && !line.value.is_null();
             if let Some(node) = line.node.filter(|_| period >= Period::After)
                 && !reads.nodes.contains_key(node)
             {
@@ -234,11 +235,12 @@ mod tests {
             {
                 let error = error(node, key).filter(|_| second > 0);
                 let outcome = error.map_or(Outcome::Ok, |_| Outcome::Fail);
+                let value = if key == "c" { Value::Null } else { 1.into() };
                 let line = Line {
                     key: Some(key),
                     node: Some(node),
                     error,
-                    ..Line::of(Process::Client(0), Type::Ok, "f", &Value::Null)
+                    ..Line::of(Process::Client(0), Type::Ok, "f", &value)
                 };
                 let time_ns = second * 1_000_000_000;
                 readback.count(
@@ -272,6 +274,7 @@ mod tests {
     fn the_system_is_not_blamed_for_what_a_wrong_system_file_can_cause() {
         assert_eq!(unread(|_, key| (key == "c").then_some("404")), [""; 0]);
         assert_eq!(unread(|_, _| Some("404")), [""; 0]);
+        assert_eq!(unread(|_, key| (key != "c").then_some("200")), [""; 0]);
         assert_eq!(
             unread(|_, key| (key == "b").then_some("unreadable value")),
             [""; 0]
