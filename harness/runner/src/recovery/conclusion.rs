@@ -175,8 +175,13 @@ impl Recovery<'_> {
 
     /// Why the system may not be to blame for operations that fail.
     fn doubt_about(&self, unserved: &Unserved) -> Option<Caveat> {
+        let tally = &self.deployed.tally;
         if unserved.has_other_cause {
             Some("the client, or the size of the data, may be the cause".into())
+        } else if unserved.access == Access::Read
+            && !tally.read(|it| it.readback.has_read(unserved.workload))
+        {
+            Some("no read has ever returned a value; check them with `ordeal try`".into())
         } else if unserved.has_timed_out
             && let Some(earlier) = &self.own_waits
             && let Some(wait) = OwnWaits::read(THREADS).starvation_since(earlier)

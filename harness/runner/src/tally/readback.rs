@@ -114,6 +114,11 @@ impl Readback {
         }
     }
 
+    /// True if a read of a workload has ever returned a value.
+    pub(crate) fn has_read(&self, workload: usize) -> bool {
+        self.0.get(&workload).is_some_and(|it| it.has_read)
+    }
+
     /// The numbers of a workload's keys whose final read was tried, and for which it succeeded.
     pub(crate) fn keys_read(&self, workload: usize) -> (u64, u64) {
         let keys = self
@@ -279,6 +284,12 @@ mod tests {
             unread(|_, key| (key == "b").then_some("unreadable value")),
             [""; 0]
         );
+    }
+
+    #[test]
+    fn a_read_that_finds_nothing_does_not_show_that_reads_work() {
+        assert!(read_back(|_, _| None).has_read(0));
+        assert!(!read_back(|_, key| (key != "c").then_some("200")).has_read(0));
     }
 
     #[test]
