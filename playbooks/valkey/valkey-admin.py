@@ -121,7 +121,8 @@ def move_keys(slot: int, source: Member, target: Member) -> None:
 def begin_migration() -> tuple[int, str]:
     # A node may not have heard of a failover yet, but the old primary has.
     source = primary_of(primary_of(OWN_HOST).host)
-    others = [it for it in members(source.host) if it.is_primary and not it.has_failed and it.id != source.id]
+    # Just after a failover, the new primary still lists the old one as a primary, but without slots.
+    others = [it for it in members(source.host) if it.slots and not it.has_failed and it.id != source.id]
     expect(bool(others), "there is no other shard")
     slot, target = busiest_slot(source), primary_of(others[0].host)
     call(target.host, "CLUSTER", "SETSLOT", slot, "IMPORTING", source.id)
