@@ -113,7 +113,7 @@ fn answer(kind: Kind, f: &str) -> String {
     parts.join("; ")
 }
 
-/// The operations as a table of the manual, in Markdown.
+/// The operations as a table in Markdown, for the reference in the book.
 pub fn markdown() -> String {
     let mut text = "| workload | initial value | operation | `value` | answer |\n".to_owned();
     text.push_str("| --- | --- | --- | --- | --- |\n");

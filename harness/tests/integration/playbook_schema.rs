@@ -153,19 +153,3 @@ fn the_manual_explains_every_key() {
     }
     assert!(missing.is_empty(), "{}", missing.join("\n"));
 }
-
-#[test]
-fn the_manual_lists_the_operations_as_they_are() {
-    const FILE: &str = "docs/workloads.md";
-    let (begin, end) = ("<!-- operations: generated -->\n", "<!-- /operations -->");
-    let text = read(&repository(FILE));
-    let (before, rest) = text.split_once(begin).expect("a table");
-    let (table, after) = rest.split_once(end).expect("an end");
-    let generated = ordeal_playbook::operations::markdown();
-    if table != generated && std::env::var_os("ORDEAL_UPDATE").is_some() {
-        let text = [before, begin, &generated, end, after].concat();
-        std::fs::write(repository(FILE), text).expect("writable");
-        return;
-    }
-    assert_eq!(table, generated, "run this test with ORDEAL_UPDATE=1");
-}
