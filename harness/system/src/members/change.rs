@@ -213,6 +213,9 @@ impl Members {
         }
         if accepted {
             problem = "the change was accepted but has not taken effect".into();
+            if change == Change::Transfer {
+                problem += "; a node that is set to be the preferred leader takes the lead back";
+            }
         } else if change != Change::Transfer && is_done(&self.observe().await, true) {
             problem += "; the change has begun, and the next leader may commit or undo it";
         }

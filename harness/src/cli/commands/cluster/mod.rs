@@ -41,7 +41,7 @@ pub(super) struct ClusterCommand {
     action: Action,
     #[command(flatten)]
     system: SystemOptions,
-    /// Execute an unsafe command, after asking for the name of the cluster
+    /// Execute an unsafe command; all but `backup` ask for the cluster's name
     #[arg(long, global = true)]
     force: bool,
     /// Show the steps without taking them
