@@ -421,6 +421,7 @@ impl Worker {
             group: None,
             home: self.home,
             access,
+            has_result: access == Access::Read || self.kind.answer_format(&invocation.f).is_some(),
             is_unmet: self.is_unmet(invocation, &answer),
             outcome,
             // For a worker that stays with its node, a redirect is the best a follower can do.

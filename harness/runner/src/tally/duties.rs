@@ -46,6 +46,7 @@ impl Duties {
                 group: None,
                 workload,
                 access: if is_read { Access::Read } else { Access::Write },
+                has_result: is_read,
                 outcome: if op.type_ == Type::Ok {
                     Outcome::Ok
                 } else {

@@ -32,11 +32,15 @@ pub(crate) enum Access {
 }
 
 /// The facts about a completed operation that are counted, but are not part of the history.
+// The flags are independent.
+#[allow(clippy::struct_excessive_bools)]
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Measurement {
     /// Index of the workload.
     pub workload: usize,
     pub access: Access,
+    /// False if a success only repeats the argument.
+    pub(crate) has_result: bool,
     pub outcome: Outcome,
     /// True for a failure that only says that a condition did not hold.
     pub(crate) is_unmet: bool,
@@ -81,10 +85,11 @@ pub(super) fn is_our_error(error: &str) -> bool {
 #[cfg(test)]
 impl Measurement {
     /// An operation of the first workload that is answered at once.
-    pub(super) fn example(access: Access, outcome: Outcome, node: usize, time_ns: u64) -> Self {
+    pub(crate) fn example(access: Access, outcome: Outcome, node: usize, time_ns: u64) -> Self {
         Measurement {
             workload: 0,
             access,
+            has_result: access == Access::Read,
             outcome,
             is_unmet: false,
             node,

@@ -95,8 +95,7 @@ impl Readback {
     pub(super) fn count(&mut self, period: Period, time_ns: u64, line: Line<'_>, op: &Measurement) {
         let reads = self.0.entry(op.workload).or_default();
         if op.outcome == Outcome::Ok {
-            reads.has_read |=
-                op.access != Access::Write && line.f != "cas" && !line.value.is_null();
+            reads.has_read |= op.access != Access::Write && op.has_result && !line.value.is_null();
             if let Some(node) = line.node.filter(|_| period >= Period::After)
                 && !reads.nodes.contains_key(node)
             {
@@ -290,6 +289,20 @@ mod tests {
     fn a_read_that_finds_nothing_does_not_show_that_reads_work() {
         assert!(read_back(|_, _| None).has_read(0));
         assert!(!read_back(|_, key| (key != "c").then_some("200")).has_read(0));
+    }
+
+    #[test]
+    fn a_conditional_operation_shows_that_reads_work_only_if_it_has_a_result() {
+        for (f, has_result) in [("cas", false), ("compact", false), ("dequeue", true)] {
+            let (mut readback, value) = (Readback::default(), Value::from(1));
+            let line = Line::of(Process::Client(0), Type::Ok, f, &value);
+            let op = Measurement {
+                has_result,
+                ..Measurement::example(Access::Conditional, Outcome::Ok, 0, 0)
+            };
+            readback.count(Period::Before, 0, line, &op);
+            assert_eq!(readback.has_read(0), has_result, "{f}");
+        }
     }
 
     #[test]
