@@ -10,6 +10,7 @@ use ordeal_store::verdict::{FaultRecord, Gap, GapKind};
 use ordeal_system::{Deployment, GroupRef, ProbeError, ProbeFailure};
 
 use super::plan::Plan;
+use super::tally::{Counts, Period};
 
 /// The file of a run with the whole outputs of failed chores and probes.
 pub(crate) const OUTPUTS: &str = "failed-commands.txt";
@@ -102,6 +103,29 @@ pub(crate) fn of_parts(plan: &Plan, faults: &[FaultRecord]) -> Option<Gap> {
             "add it, if the system has a leader",
         )
     })
+}
+
+/// The operations that mostly ended without an outcome on the healthy system. The checker can conclude little from them.
+pub(crate) fn of_outcomes(plan: &Plan, counts: &Counts) -> Vec<Gap> {
+    const OPERATIONS_MIN: u64 = 20;
+    let mut gaps = Vec::new();
+    for (at, load) in plan.loaded.playbook.workloads.iter().enumerate() {
+        for f in load.kind.needs(load) {
+            let before = counts.sum(|period, workload, name| {
+                period == Period::Before && workload == at && name == f
+            });
+            let (info, total) = (before.info, before.total());
+            if total >= OPERATIONS_MIN && info * 2 > total {
+                gaps.push(Gap::new(
+                    GapKind::Check,
+                    format!("`{f}` of the workload {}", load.kind.name()),
+                    format!("{info} of {total} ended with `info` before the first fault"),
+                    "if the system has refused them, record that as `fail`; `ordeal try` shows its answers",
+                ));
+            }
+        }
+    }
+    gaps
 }
 
 /// The faults that may still be installed, because the last attempt to heal them has failed.
@@ -218,6 +242,44 @@ mod tests {
         turns[0].end_ns = None;
         let left: Vec<Gap> = of_unhealed(&turns).collect();
         assert_eq!(left[0].cause, "it may be left on n1");
+    }
+
+    #[test]
+    fn writes_that_mostly_have_no_outcome_before_any_fault_are_listed() {
+        use ordeal_checker::history::{Process, Type};
+        use ordeal_system::Outcome;
+
+        use crate::recorder::Line;
+        use crate::tally::{Access, Measurement, Tally};
+
+        let text = "{name: x, system: raft-node, workloads: [{kind: register}]}".into();
+        let file = "x.yaml".into();
+        let plan = Plan::of(ordeal_playbook::parse(Source { file, text }).unwrap(), 1).unwrap();
+        for (period, info, total, is_listed) in [
+            (Period::Before, 21, 40, true),
+            (Period::Before, 20, 40, false),
+            (Period::Before, 10, 10, false),
+            (Period::During, 40, 40, false),
+        ] {
+            let (tally, value) = (Tally::new(1, []), 1.into());
+            tally.enter(period);
+            for at in 0..total {
+                let outcome = if at < info {
+                    Outcome::Info
+                } else {
+                    Outcome::Ok
+                };
+                let line = Line::of(Process::Client(0), Type::Ok, "write", &value);
+                tally.count(
+                    at,
+                    line,
+                    Measurement::example(Access::Write, outcome, 0, at),
+                );
+            }
+            let gaps = of_outcomes(&plan, &tally.counts());
+            assert_eq!(!gaps.is_empty(), is_listed, "{period:?}: {info} of {total}");
+            assert!(!gaps.iter().any(Gap::is_decisive));
+        }
     }
 
     #[test]

@@ -61,6 +61,7 @@ impl Observations {
         effects::record_failovers(&mut self.faults, &self.layouts);
         self.settle_progress(plan, counts);
         self.gaps.extend(super::gaps::of_parts(plan, &self.faults));
+        self.gaps.extend(super::gaps::of_outcomes(plan, counts));
         if let Some(observed) = &mut self.recovery {
             for unread in counts.readback.unread() {
                 let workload = plan.loaded.playbook.workloads[unread.workload].kind.name();
