@@ -65,6 +65,27 @@ fn an_answer_in_the_wrong_format_is_named_before_any_run() {
 }
 
 #[test]
+fn an_error_that_is_only_a_status_of_success_is_doubtful() {
+    let Some(lab) = Lab::up("status", 1) else {
+        return;
+    };
+    let text = new_system(&lab.folder, "my-db", &[]);
+    let advice = "error: text | trim";
+    assert!(
+        !lab.ordeal("try my-db.yaml")
+            .exits(0)
+            .text()
+            .contains(advice)
+    );
+    let text = text.replace("{ok: status == 200}", "{ok: status == 201}");
+    lab.folder.write("my-db.yaml", text);
+    assert_contains(
+        &lab.ordeal("try my-db.yaml --json").exits(2).stdout,
+        &[advice],
+    );
+}
+
+#[test]
 fn nodes_that_join_start_in_turn_and_try_says_what_stays_untested() {
     let Some(lab) = Lab::up("join", 3) else {
         return;

@@ -115,11 +115,16 @@ impl Caller<'_> {
             .as_ref()
             .map_or(String::new(), Value::to_string);
         let error = answer.error.as_deref().unwrap_or_default();
-        let outcome = match answer.outcome {
+        let mut outcome = match answer.outcome {
             Outcome::Ok => format!("ok {value}"),
             Outcome::Fail => format!("fail {error}"),
             Outcome::Info => format!("info {error}"),
         };
+        let is_error_lost =
+            answer.outcome != Outcome::Ok && matches!(error.parse(), Ok(200..300_u16));
+        if is_error_lost {
+            outcome += "\nthis status does not say what went wrong; record the text with `error: text | trim`";
+        }
         let problem = match self.kind.result(invocation, answer.value.as_ref()) {
             _ if error.starts_with(UNREADABLE_VALUE) => {
                 Some("check `value` in the system file".to_owned())
@@ -132,7 +137,7 @@ impl Caller<'_> {
             operation: describe(invocation),
             exchange,
             is_ok: answer.outcome == Outcome::Ok && problem.is_none(),
-            is_limited: false,
+            is_limited: is_error_lost,
             is_skipped: false,
             outcome: outcome.trim_end().to_owned(),
             problem,
@@ -264,9 +269,8 @@ impl Caller<'_> {
         } = attempt;
         row.operation = format!("{} on {}", row.operation, self.plan.system.nodes[node].name);
         let has_failed_read = answer.outcome == Outcome::Fail && self.kind.is_read_only(invocation);
-        row.is_limited =
-            answer.refusal.is_none() && (answer.outcome == Outcome::Info || has_failed_read);
-        if row.is_limited {
+        if answer.refusal.is_none() && (answer.outcome == Outcome::Info || has_failed_read) {
+            row.is_limited = true;
             row.outcome += "\nif only the leader serves, add a `fail` rule with `leader`, or raise NotLeader in the client; \
                             if this node has not joined yet, let `ready` wait for that";
         } else if is_apart {
