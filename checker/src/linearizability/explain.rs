@@ -20,6 +20,9 @@ use crate::objects::register::NEVER;
 use crate::report::Report;
 use crate::sort::Sort;
 
+/// The field of a cause that is set if its sentence says how many later reads lack a value.
+pub(crate) const COUNTS_LATER_READS: &str = "counts_later_reads";
+
 /// If more operations remain, only the last ones are shown, and no orders.
 const SHOWN_OPERATIONS_MAX: usize = 64;
 const SHOWN_ORDERS_MAX: usize = 8;
@@ -187,6 +190,9 @@ pub(crate) fn explain(
         "confirmed_by_second_engine": is_confirmed,
         "cause": {"name": found.name, "count": found.count},
     });
+    if matches!(evidence, Evidence::Contradiction(it) if it.lost.is_some() && it.name.is_none()) {
+        report.details["cause"][COUNTS_LATER_READS] = true.into();
+    }
     report.counterexample = history.shown_ops(rows.into_iter(), later.collect());
     found
 }
@@ -217,12 +223,16 @@ fn diagnose(
     Diagnosis::new(LOST_WRITE, sentence)
 }
 
+fn heading(operations: usize, scope: &str) -> String {
+    match operations {
+        1 => format!("This operation is impossible{scope}:"),
+        many => format!("No order of these {many} operations is legal{scope}:"),
+    }
+}
+
 /// A heading, and a line for each operation. `rows` are their sorted rows.
 fn list(described: &[Described], rows: &[usize], evidence: &Evidence) -> Vec<String> {
-    let mut paragraphs = vec![match described.len() {
-        1 => "This operation is impossible, whatever else happened:".to_owned(),
-        many => format!("No order of these {many} operations is legal, whatever else happened:"),
-    }];
+    let mut paragraphs = vec![heading(described.len(), ", whatever else happened")];
     let lines = described.chunk_by(|one, next| one.is_repeated_by(next, rows));
     let lines: Vec<&[Described]> = lines.collect();
     let (hidden, shown) = lines.split_at(lines.len().saturating_sub(SHOWN_OPERATIONS_MAX));
@@ -263,7 +273,9 @@ fn describe_window(
         1 => "1 other operation".to_owned(),
         many => format!("{many} other operations"),
     };
-    paragraphs[0] = paragraphs[0].replace(", whatever else happened", "");
+    if window.after.is_none() {
+        paragraphs[0] = heading(window.shown.len(), "");
+    }
     paragraphs.push(format!(
         "{others} may have taken effect meanwhile. With the recorded answers no order is legal \
          either, so a wrong answer can be among them."

@@ -33,12 +33,16 @@ pub(crate) fn build(
         .then(|| earliest(decisions, object))
         .flatten();
     let others = (0..decisions.len()).filter(|it| Some(*it) != explained);
+    let mut first_reason = None;
     for number in explained.into_iter().chain(others) {
         let decision = &decisions[number];
-        let reason = match decision {
+        let (name, cause) = match decision {
             Decision::Valid(_) => continue,
-            Decision::Exhausted(exhausted) => exhausted.to_string(),
-            Decision::Skipped => "skipped: another key was found invalid first".to_owned(),
+            Decision::Exhausted(exhausted) => (None, exhausted.to_string()),
+            Decision::Skipped => (
+                None,
+                "skipped: another key was found invalid first".to_owned(),
+            ),
             Decision::Invalid(evidence) => {
                 let mut found = Diagnosis::general();
                 if Some(number) == explained {
@@ -46,16 +50,25 @@ pub(crate) fn build(
                     found = explain(context, &mut report, &mut *space, &timed, evidence);
                     report.details["key"] = key(number);
                 }
-                format!("{}: {}", glossary::look_up(found.name).0, found.sentence)
+                (Some(glossary::look_up(found.name).0), found.sentence)
             }
         };
+        let reason = |key: Value| match (&name, key) {
+            (Some(name), Value::Null) => format!("{name}: {cause}"),
+            (Some(name), key) => format!("{name} on key {key}: {cause}"),
+            (None, Value::Null) => cause.clone(),
+            (None, key) => format!("key {key}: {cause}"),
+        };
+        if first_reason.is_none() && decision.verdict() == verdict {
+            first_reason = Some(reason(key(number)));
+        }
         report.keys.push(KeyReport {
             key: key(number),
             verdict: decision.verdict(),
-            reason: Some(reason),
+            reason: Some(reason(Value::Null)),
         });
     }
-    report.reason = reason(&report);
+    report.reason = first_reason.map(|it| with_other_keys(&report, it));
     if context.options.certify {
         match certificate(context.history, keys, decisions, object) {
             Ok(orders) => report.details["certificate"] = orders,
@@ -99,7 +112,7 @@ pub(crate) fn replace_proof(report: &mut Report, mut other: Report) {
         return;
     };
     *key = shorter;
-    report.reason = reason(report);
+    report.reason = other.reason.map(|it| with_other_keys(report, it));
     // The sentence on the guarantees that still hold is about the whole history.
     let weaker = report
         .details
@@ -138,27 +151,13 @@ fn certificate(
     Ok(orders.into())
 }
 
-/// The reason of the first key whose verdict is the overall one, and the number of other such keys.
-fn reason(report: &Report) -> Option<String> {
-    let mut keys = report
-        .keys
-        .iter()
-        .filter(|key| key.verdict == report.verdict);
-    let first = keys.next()?;
-    let reason = first.reason.clone()?;
+/// The reason of the first key whose verdict is the overall one, with the number of other such keys.
+fn with_other_keys(report: &Report, reason: String) -> String {
+    let keys = report.keys.iter();
     let verdict = report.verdict.name();
-    let named = reason.split_once(": ");
-    let reason = match (
-        &first.key,
-        named.filter(|_| first.verdict == Verdict::Invalid),
-    ) {
-        (Value::Null, _) => return Some(reason),
-        (key, Some((name, cause))) => format!("{name} on key {key}: {cause}"),
-        (key, None) => format!("key {key}: {reason}"),
-    };
-    Some(match keys.count() {
-        0 => reason,
-        1 => format!("{reason}; 1 more key is {verdict}"),
-        more => format!("{reason}; {more} more keys are {verdict}"),
-    })
+    match keys.filter(|key| key.verdict == report.verdict).count() {
+        0 | 1 => reason,
+        2 => format!("{reason}; 1 more key is {verdict}"),
+        all => format!("{reason}; {} more keys are {verdict}", all - 1),
+    }
 }

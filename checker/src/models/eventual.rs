@@ -339,7 +339,10 @@ impl Object<'_> {
             (None, None) => return,
         };
         let proof: Vec<Entry> = source.into_iter().chain([later, read]).collect();
-        let f = format!("{} {}", later.f, tally.value(later.argument)).replace(" null", "");
+        let f = match tally.value(later.argument) {
+            Value::Null => later.f.to_owned(),
+            argument => format!("{} {argument}", later.f),
+        };
         tally.found(
             name,
             &proof,

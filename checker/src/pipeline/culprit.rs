@@ -78,9 +78,10 @@ fn search(history: &History, options: &Options, report: &mut Report) -> Option<u
     }
     if high < last && !report.keys.is_empty() {
         let shorter = prefixes.check(culprit, true)?;
+        let cause = &shorter.details["cause"];
         // A prefix cannot show that a write is never seen again.
-        let is_of_the_end = shorter.details["cause"]["name"] == LOST_WRITE
-            || shorter.reason.as_ref()?.contains("later read");
+        let is_of_the_end =
+            cause["name"] == LOST_WRITE || cause[linearizability::COUNTS_LATER_READS] == true;
         if shorter.verdict == Verdict::Invalid && !is_of_the_end {
             linearizability::replace_proof(report, shorter);
         }

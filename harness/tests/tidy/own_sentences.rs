@@ -39,6 +39,13 @@ const READERS: &[(&str, &str)] = &[
     ),
     ("src/scaffold.rs", "templates in YAML"),
     ("review/src/upstream/stored.rs", "parameters in JSON"),
+    ("checker/src/history/error.rs", "an error of serde"),
+    (
+        "checker/src/history/formats/",
+        "histories, and errors of serde",
+    ),
+    ("checker/src/history/mapping/", "histories and mappings"),
+    ("checker/src/budget/process_memory.rs", "files of /proc"),
 ];
 
 /// Searches that decide nothing but the layout of a text, or that are in no sentence.
@@ -53,6 +60,12 @@ const HARMLESS: &[(&str, &str)] = &[
         "step.strip_suffix(",
     ),
     ("src/cli/commands/check/text.rs", "reason.contains("),
+    ("checker/src/blame.rs", "reason.contains("),
+    ("checker/src/pipeline/questions.rs", "reason.ends_with("),
+    (
+        "checker/src/transactions/report/explain.rs",
+        r#".strip_prefix("key ""#,
+    ),
     ("review/src/upstream/mod.rs", r#".split_inclusive(". ""#),
     (
         "src/cli/commands/man/reference.rs",
@@ -66,6 +79,10 @@ const HARMLESS: &[(&str, &str)] = &[
     (
         "injector/src/agent/faults/undo.rs",
         ".to_string().contains(",
+    ),
+    (
+        "checker/src/transactions/anomaly.rs",
+        ".to_string().replace(",
     ),
     ("yaml/src/units.rs", ".to_string().replace("),
     ("searches/src/shrink/mod.rs", ".to_string().replace("),
@@ -81,13 +98,17 @@ const OF_TESTS: [&str; 6] = [
     "/checks/table.rs",
 ];
 
-/// The signs of a reader in a file, by its path below `harness/`.
+/// The signs of a reader in a file, by its path. That of the harness is relative to `harness/`.
 fn signs(path: &str, text: &str) -> Vec<String> {
     let is_near_tools = NEAR_TOOLS.iter().any(|it| path.starts_with(it));
     let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
     let mut found = Vec::new();
     for (at, _) in code.match_indices('.') {
         let (before, after) = code.split_at(at);
+        let line = before.rsplit('\n').next().unwrap();
+        if line.trim_start().starts_with("//") {
+            continue;
+        }
         let Some((method, arguments)) = after[1..]
             .split_once('(')
             .filter(|it| SEARCHES.contains(it.0))
@@ -120,7 +141,8 @@ fn signs(path: &str, text: &str) -> Vec<String> {
 fn no_code_reads_our_own_sentences() {
     let mut offenders = Vec::new();
     for file in rust() {
-        if let Some(path) = file.path.strip_prefix("harness/")
+        let of_checker = file.path.starts_with("checker/src/").then_some(&*file.path);
+        if let Some(path) = file.path.strip_prefix("harness/").or(of_checker)
             && !OF_TESTS.iter().any(|it| path.contains(it))
             && !READERS.iter().any(|it| path.starts_with(it.0))
         {

@@ -17,7 +17,7 @@ use super::anomaly::{Anomaly, AnomalyKind, Dependency, Evidence, ExtraOrder, Ste
 use super::detectors::lost_writes::{self, LostWrite};
 use super::named_level::violates;
 use super::proof::certificate::Event;
-use super::table::load::{MALFORMED, load};
+use super::table::load::{LoadError, load};
 use super::table::steps::Steps;
 use super::table::steps::objects::Assumed;
 use super::table::{Data, NEVER, Table};
@@ -130,10 +130,8 @@ fn load_and_analyze(
                 let analysis = analyze(&table, goal, budget);
                 return Ok((table, analysis));
             }
-            Err(reason) if data == Data::Lists || !reason.contains(MALFORMED) => {
-                return Err(reason);
-            }
-            Err(_) => {}
+            Err(LoadError::NotPlain(_)) if data != Data::Lists => {}
+            Err(LoadError::NotPlain(reason) | LoadError::Other(reason)) => return Err(reason),
         }
     }
     analyze_steps(

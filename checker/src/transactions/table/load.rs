@@ -11,19 +11,36 @@ use super::{Data, Header, Status, Table};
 use crate::budget::{BudgetTracker, Meter};
 use crate::history::{Call, History, Outcome, Process};
 
-/// A part of the reason if an operation has other steps than reads and writes.
+/// A part of the reason if an operation has steps that are not understood.
 pub(crate) const MALFORMED: &str = "is not a transaction";
+
+#[derive(Debug)]
+pub(crate) enum LoadError {
+    /// An operation is no list of plain reads and writes.
+    NotPlain(String),
+    Other(String),
+}
+
+impl<T: Into<String>> From<T> for LoadError {
+    fn from(reason: T) -> Self {
+        LoadError::Other(reason.into())
+    }
+}
 
 /// Reads the operations whose function is `txn`. While one batch is added to the table, the next
 /// ones are parsed in another thread. Returns the reason if that is not possible.
-pub(crate) fn load(history: &History, data: Data, budget: &BudgetTracker) -> Result<Table, String> {
+pub(crate) fn load(
+    history: &History,
+    data: Data,
+    budget: &BudgetTracker,
+) -> Result<Table, LoadError> {
     let mut table = parse(history, data, budget)?;
     let _table = budget.hold(table.memory())?;
     table.resolve(budget)?;
     Ok(table)
 }
 
-fn parse(history: &History, data: Data, budget: &BudgetTracker) -> Result<Table, String> {
+fn parse(history: &History, data: Data, budget: &BudgetTracker) -> Result<Table, LoadError> {
     const CALLS_PER_BATCH: usize = 1 << 12; // about a millisecond
     const BATCHES_AHEAD: usize = 4;
     let calls = history.calls()?;
@@ -87,7 +104,7 @@ struct Loader<'a> {
 }
 
 impl Loader<'_> {
-    fn add(&mut self, batch: &Batch) -> Result<(), String> {
+    fn add(&mut self, batch: &Batch) -> Result<(), LoadError> {
         const HOLD_EVERY: usize = 8;
         const PREFETCHED_OPS: usize = 256;
         self.memory.check()?;
@@ -130,7 +147,12 @@ struct Batch<'a> {
 
 impl<'a> Batch<'a> {
     /// Replaces the transactions by those of these calls.
-    fn parse(mut self, history: &'a History, data: Data, calls: &[Call]) -> Result<Self, String> {
+    fn parse(
+        mut self,
+        history: &'a History,
+        data: Data,
+        calls: &[Call],
+    ) -> Result<Self, LoadError> {
         self.txns.clear();
         self.ops.clear();
         for call in calls {
@@ -166,7 +188,7 @@ impl<'a> Batch<'a> {
                     && micro_op::parse(data, status, invocation, &mut self.invocation).is_ok()
                     && !micro_op::is_completion_of(&self.invocation, &self.ops[start..])
                 {
-                    return Err(mismatch(history, [call.invoke, call.complete]));
+                    return Err(mismatch(history, [call.invoke, call.complete]).into());
                 }
             }
             let header = Header {
@@ -194,7 +216,7 @@ pub(super) fn mismatch(history: &History, [invoked, completed]: [u32; 2]) -> Str
     )
 }
 
-fn malformed(history: &History, row: u32, error: &Malformed) -> String {
+fn malformed(history: &History, row: u32, error: &Malformed) -> LoadError {
     let op = history.index(row as usize);
-    format!("op {op} {MALFORMED}: {error}")
+    LoadError::NotPlain(format!("op {op} {MALFORMED}: {error}"))
 }
