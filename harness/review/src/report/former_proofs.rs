@@ -2,6 +2,7 @@
 //!
 //! The stored verdict stays as it is. No program of the user is run.
 
+use std::path::Path;
 use std::time::Duration;
 
 use ordeal_checker::Verdict;
@@ -15,7 +16,13 @@ use super::Folder;
 const OPS_MAX: u64 = 200_000;
 const TIME_MAX: Duration = Duration::from_secs(5);
 
-pub(super) fn renew(folder: &mut Folder) {
+pub(crate) fn read_renewed(path: &Path) -> anyhow::Result<Folder> {
+    let mut folder = Folder::read(path)?;
+    renew(&mut folder);
+    Ok(folder)
+}
+
+fn renew(folder: &mut Folder) {
     let (results, parts) = (&mut folder.results, &folder.run.parts);
     let failures = Failure::all(results);
     let is_short = results.figures.ops <= OPS_MAX;

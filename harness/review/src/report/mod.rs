@@ -30,6 +30,7 @@ pub use formats::axis::Linear;
 pub use formats::json::JsonReport;
 pub use formats::markdown::escape;
 pub use formats::page::{Hosting, STYLE, content_security_policy};
+pub(crate) use former_proofs::read_renewed;
 pub use history_file::page_of_history;
 pub use text::{clip, many, plain, seconds, shell_word, short, text};
 
@@ -62,9 +63,10 @@ impl Report {
     /// Like [`Self::read`], but the page has full detail around one second of the run, instead of
     /// around violations and faults.
     pub fn read_at(path: &Path, second: Option<f64>) -> Result<Self> {
-        let mut folder = Folder::read(path)?;
-        former_proofs::renew(&mut folder);
-        Self::of(folder, second.map(|second| (second * 1e9) as u64))
+        Self::of(
+            read_renewed(path)?,
+            second.map(|second| (second * 1e9) as u64),
+        )
     }
 
     /// The report on a run that has just finished. Only the history is read from its folder.

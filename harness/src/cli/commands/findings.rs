@@ -115,7 +115,10 @@ impl Findings {
 }
 
 fn list(context: &Context, known: &Known, checks: bool) -> anyhow::Result<Exit> {
-    let (all, errors) = findings::of_store(&context.store, known)?;
+    let (mut all, mut errors) = findings::of_store(&context.store, known)?;
+    for finding in &mut all {
+        errors.extend(finding.renew_reason(&context.store).err());
+    }
     for error in &errors {
         note(format_args!("warning: {error:#}"));
     }

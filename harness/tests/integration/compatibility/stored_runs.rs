@@ -70,11 +70,14 @@ fn a_report_on_an_earlier_run_finds_its_first_violation_again() {
             .exits(0)
             .stdout
     };
+    let findings = || folder.ordeal("findings").exits(0).stdout;
     assert!(!report().contains("misnamed read"));
+    assert!(!findings().contains("misnamed read"));
     assert_eq!(read(&file), stored);
 
     fs::remove_file(folder.join(&run).join("history.jsonl")).unwrap();
     assert_contains(&report(), &["misnamed read"]);
+    assert_contains(&findings(), &["misnamed read"]);
 }
 
 /// All values that are not null, with their JSON pointers.
