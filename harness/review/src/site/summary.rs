@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
+use std::thread::{self, ScopedJoinHandle};
 use std::time::SystemTime;
 
 use anyhow::Result;
@@ -16,6 +18,8 @@ use serde::Serialize;
 use crate::findings::known::Known;
 use crate::findings::{Finding, Occurrence, group, is_miss};
 use crate::report::{Report, text};
+
+const RUNS_PER_THREAD_MIN: usize = 500;
 
 /// A run of the store.
 #[derive(Debug, Clone, Serialize)]
@@ -56,23 +60,35 @@ pub(super) fn runs(store: &Path) -> Result<Vec<RunSummary>> {
     type Stamps = [Option<SystemTime>; 2];
     static KNOWN: Mutex<BTreeMap<OsString, (Stamps, RunSummary)>> = Mutex::new(BTreeMap::new());
     let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
-    let mut earlier = std::mem::take(&mut *known);
-    let runs = ordeal_store::sweeps::all_runs(store)?
-        .into_iter()
-        .rev()
-        .filter_map(|(name, folder)| {
-            let stamps = ["results.json", "."]
-                .map(|it| folder.file(it).metadata().and_then(|it| it.modified()).ok());
-            let kept = earlier
-                .remove(folder.path().as_os_str())
-                .filter(|it| it.0 == stamps && stamps[0].is_some());
-            let run = kept
-                .map(|it| it.1)
-                .or_else(|| RunSummary::read(&name, &folder))?;
-            known.insert(folder.path().into(), (stamps, run.clone()));
-            Some(run)
-        });
-    Ok(runs.collect())
+    let earlier = std::mem::take(&mut *known);
+    let summarize = |(name, folder): &(String, RunFolder)| {
+        let stamps = ["results.json", "."]
+            .map(|it| folder.file(it).metadata().and_then(|it| it.modified()).ok());
+        let kept = earlier
+            .get(folder.path().as_os_str())
+            .filter(|it| it.0 == stamps && stamps[0].is_some());
+        kept.cloned()
+            .or_else(|| Some((stamps, RunSummary::read(name, folder)?)))
+    };
+    let all = ordeal_store::sweeps::all_runs(store)?;
+    let threads = thread::available_parallelism().map_or(1, usize::from);
+    let summaries: Vec<(Stamps, RunSummary)> = thread::scope(|scope| {
+        let parts = all.chunks(all.len().div_ceil(threads).max(RUNS_PER_THREAD_MIN));
+        let readers: Vec<_> = parts
+            .map(|part| scope.spawn(|| part.iter().filter_map(summarize).collect::<Vec<_>>()))
+            .collect();
+        let parts = readers.into_iter().map(ScopedJoinHandle::join);
+        parts
+            .flat_map(|it| it.unwrap_or_else(|panic| resume_unwind(panic)))
+            .collect()
+    });
+    let runs = summaries.iter().rev().map(|it| it.1.clone()).collect();
+    known.extend(
+        summaries
+            .into_iter()
+            .map(|it| (it.1.folder.path().into(), it)),
+    );
+    Ok(runs)
 }
 
 pub(super) fn findings(runs: &[RunSummary]) -> Result<Vec<Finding>> {
