@@ -114,7 +114,8 @@ impl Guarantees {
             let reads = count(staleness.unwritten, "read");
             format!("{reads} returned a value before anyone began to write it")
         } else if staleness.stale == 0 {
-            "every read is regular: none returned a replaced value".to_owned()
+            "every read is regular: none returned a value that a completed write had replaced"
+                .to_owned()
         } else {
             let ms = staleness.longest_ns.div_ceil(1_000_000);
             format!(
