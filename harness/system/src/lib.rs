@@ -46,7 +46,7 @@ pub use definition::promises::{Promises, Scene};
 pub use definition::{Argument, Definition};
 pub use deploy::files::{NodeUpload, find_program};
 pub use deploy::logs::LoggedError;
-pub use deploy::startup::InitFailed;
+pub use deploy::startup::{DaemonExited, InitFailed};
 pub use deploy::{Deployment, disk, injector};
 pub use groups::{Group, GroupRef, GroupView, Layout};
 pub use members::configuration::{Change, ChangeStep, Configuration, Join, quorum};

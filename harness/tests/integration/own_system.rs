@@ -86,6 +86,24 @@ fn an_error_that_is_only_a_status_of_success_is_doubtful() {
 }
 
 #[test]
+fn the_probe_ready_is_suspected_only_while_the_daemon_runs() {
+    let Some(lab) = Lab::up("exits", 1) else {
+        return;
+    };
+    let text = new_system(&lab.folder, "my-db", &[]).replace(
+        "{http: {path: /ready}, answer: status == 200}",
+        "{command: ['false'], answer: status == 0, within: 2s}",
+    );
+    for (server, is_suspected) in [("exec sleep 60", true), ("exit 1", false)] {
+        lab.folder.write("my-db.yaml", &text);
+        lab.folder
+            .write("my-db-server", format!("#!/bin/sh\n{server}\n"));
+        let output = lab.ordeal("try my-db.yaml").exits(3).text();
+        assert_eq!(output.contains("may be wrong"), is_suspected, "{output}");
+    }
+}
+
+#[test]
 fn nodes_that_join_start_in_turn_and_try_says_what_stays_untested() {
     let Some(lab) = Lab::up("join", 3) else {
         return;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use anyhow::Result;
 use ordeal_control::Control;
 use ordeal_control::cluster::Cluster;
-use ordeal_system::{Deployment, Exchange, Probes};
+use ordeal_system::{DaemonExited, Deployment, Exchange, Probes};
 use serde::Serialize;
 
 use super::Plan;
@@ -76,7 +76,11 @@ pub async fn try_operations(
     let trying = async {
         progress.phase("deploy");
         if let Err(error) = deployment.up(&probes).await {
-            let hint = cluster::hint_on_readiness(plan, &probes).await;
+            let hint = if error.is::<DaemonExited>() {
+                String::new()
+            } else {
+                cluster::hint_on_readiness(plan, &probes).await
+            };
             return Err(error.context(format!("cannot deploy the system{hint}")));
         }
         progress.phase("try the probes");

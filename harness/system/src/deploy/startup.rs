@@ -28,6 +28,11 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 #[error("{0}")]
 pub struct InitFailed(String);
 
+/// A daemon has exited while its cluster was being formed.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct DaemonExited(String);
+
 impl Deployment {
     pub(super) async fn start_in_turn(&self, probes: &Probes) -> Result<()> {
         for node in &self.system.nodes {
@@ -193,9 +198,9 @@ impl Deployment {
         let ended = select_all(watches.collect::<Vec<_>>());
         tokio::select! {
             waited = waiting => Ok(waited),
-            ((daemon, Exit { code, log, .. }), ..) = ended => Err(anyhow!(
+            ((daemon, Exit { code, log, .. }), ..) = ended => Err(DaemonExited(format!(
                 "{} exited on {name} with code {code}\nlast lines of its log:\n{log}", daemon.name
-            )),
+            )).into()),
         }
     }
 
