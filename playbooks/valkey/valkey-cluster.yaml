@@ -52,6 +52,7 @@ groups:
   # After a failover, the old primary is still listed as one, with the health `fail`.
   leader: item.nodes | selectattr("role", "eq", "master") | sort(attribute="health") | map(attribute="ip") | last
   nodes: item.nodes | map(attribute="ip")
+  quorum: wait + 1              # the primary, and the replicas that confirm a write
   electors: leaders             # a majority of the primaries elects a replica
   slot: (key | crc16) % 16384
   slots: item.slots | batch(2)

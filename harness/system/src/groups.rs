@@ -24,6 +24,9 @@ pub struct Group {
     /// The leader and the followers. Empty if these are all voters of the cluster.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<String>,
+    /// How many of these it needs for a write, unless that is a majority.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub quorum: Option<usize>,
     /// Further nodes of which it needs a majority.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub electors: Vec<String>,

@@ -265,6 +265,7 @@ impl Check<'_> {
             ("name", groups.name.as_ref(), &GROUP),
             ("leader", Some(&groups.leader), &GROUP),
             ("nodes", groups.nodes.as_ref(), &GROUP),
+            ("quorum", groups.quorum.as_ref(), &GROUP),
             ("electors", groups.electors.as_ref(), &GROUP),
             ("slot", groups.slot.as_ref(), &["key"]),
             ("slots", groups.slots.as_ref(), &GROUP),

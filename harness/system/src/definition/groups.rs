@@ -24,6 +24,8 @@ pub struct GroupsDefinition {
     pub leader: String,
     /// The leader and the followers, as a list. The default is all voters of the cluster.
     pub nodes: Option<String>,
+    /// How many of its nodes the group needs for a write. The default is a majority.
+    pub quorum: Option<String>,
     /// Further nodes of which the group needs a majority, as a list. `leaders` has those of all groups.
     pub electors: Option<String>,
     /// The slot of a `key`: a number or a text.

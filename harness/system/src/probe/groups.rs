@@ -32,6 +32,7 @@ struct Fields {
     name: Option<Expr>,
     leader: Expr,
     nodes: Option<Expr>,
+    quorum: Option<Expr>,
     electors: Option<Expr>,
     slot: Option<Arc<Expr>>,
     slots: Option<Expr>,
@@ -50,6 +51,7 @@ impl GroupsProbe {
                     name: optional(&groups.name)?,
                     leader: engine.expression(&groups.leader, &GROUP)?,
                     nodes: optional(&groups.nodes)?,
+                    quorum: optional(&groups.quorum)?,
                     electors: optional(&groups.electors)?,
                     slot: engine
                         .optional(groups.slot.as_deref(), &["key"])?
@@ -130,6 +132,7 @@ impl Fields {
             if self.nodes.is_some() && nodes.is_empty() {
                 return Err(("nodes", format!("the group {name} has no node")));
             }
+            let quorum = self.quorum.as_ref().map(|it| count(&it.eval(&context)?));
             let electors = node_names(system, &list("electors", &self.electors)?);
             let slots = list("slots", &self.slots)?;
             let slots: Result<_, _> = slots.iter().map(SlotRange::new).collect();
@@ -137,11 +140,22 @@ impl Fields {
                 name,
                 leader: system.find_node(leader).map(|it| it.name.clone()),
                 nodes,
+                quorum: quorum.transpose().map_err(|why| ("quorum", why))?,
                 electors: electors.map_err(|why| ("electors", why))?,
                 slots: slots.map_err(|why| ("slots", why))?,
             });
         }
         Ok(groups)
+    }
+}
+
+fn count(value: &Value) -> Result<usize, String> {
+    match value.as_usize() {
+        Some(count @ 1..) => Ok(count),
+        _ if value.is_undefined() => Err(UNDEFINED.into()),
+        _ => Err(format!(
+            "{value:?} is no number of nodes; expected 1 or more"
+        )),
     }
 }
 

@@ -12,7 +12,7 @@ use super::check_cases;
 use crate::support::{Run, ordeal, read, repository};
 
 const EXPRESSIONS: &str = "again answer answers changing committed electors error fail for groups history id info lag leader learners \
-    list node nodes ok retries revision slot slots value version voters when wiped";
+    list node nodes ok quorum retries revision slot slots value version voters when wiped";
 const TEMPLATES: &str = "address args authority body certificate data env files folder from headers key names package path ports \
     server-name to";
 /// Each is a command, a request, or a list of those.

@@ -22,10 +22,12 @@ pub(super) enum Obstacle {
     Unknown,
 }
 
-/// A group can serve if a majority of its nodes and a majority of its electors, if it has any, reach each other.
+/// A group can serve if a quorum of its nodes and a majority of its electors, if it has any, reach each other.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Voters {
     pub(super) nodes: BTreeSet<usize>,
+    /// None for a majority.
+    pub(super) quorum: Option<usize>,
     pub(super) electors: BTreeSet<usize>,
 }
 
@@ -33,25 +35,30 @@ impl FromIterator<usize> for Voters {
     fn from_iter<T: IntoIterator<Item = usize>>(nodes: T) -> Voters {
         Voters {
             nodes: nodes.into_iter().collect(),
-            electors: BTreeSet::new(),
+            ..Voters::default()
         }
     }
 }
 
-/// The nodes that belong to a set throughout a period, and how many of them are a majority of it at any time.
+/// The nodes that belong to a set throughout a period, and how many of them are enough at any time.
 struct Majority {
     nodes: BTreeSet<usize>,
     needed: usize,
 }
 
 impl Majority {
-    fn of<'a>(mut sets: impl Iterator<Item = &'a BTreeSet<usize>>) -> Option<Majority> {
-        let half = |set: &BTreeSet<usize>| set.len() / 2 + usize::from(!set.is_empty());
-        let first = sets.next()?;
-        let (nodes, needed) = sets.fold((first.clone(), half(first)), |(nodes, needed), set| {
-            (&nodes & set, needed.max(half(set)))
+    /// Each set comes with the number of its nodes that are needed, unless that is a majority.
+    fn of<'a>(
+        sets: impl Iterator<Item = (&'a BTreeSet<usize>, Option<usize>)>,
+    ) -> Option<Majority> {
+        let each = sets.map(|(set, quorum)| Majority {
+            nodes: set.clone(),
+            needed: quorum.unwrap_or(set.len() / 2 + usize::from(!set.is_empty())),
         });
-        Some(Majority { nodes, needed })
+        each.reduce(|one, other| Majority {
+            nodes: &one.nodes & &other.nodes,
+            needed: one.needed.max(other.needed),
+        })
     }
 
     fn is_among(&self, nodes: &BTreeSet<usize>) -> bool {
@@ -171,6 +178,7 @@ impl ClusterModel {
             let group = layout.named(name).filter(|it| !it.nodes.is_empty())?;
             let voters = Voters {
                 nodes: indexes(&group.nodes),
+                quorum: group.quorum,
                 electors: indexes(&group.electors),
             };
             Some((*time_ns, voters))
@@ -241,10 +249,10 @@ impl ClusterModel {
         asked: &BTreeSet<usize>,
     ) -> Option<BTreeSet<usize>> {
         let configurations = self.configurations_in(period);
-        let mut voters = Majority::of(configurations.clone().map(|it| &it.nodes))?;
+        let mut voters = Majority::of(configurations.clone().map(|it| (&it.nodes, it.quorum)))?;
         voters.nodes = &voters.nodes & asked;
         voters.needed = voters.needed.max(1);
-        let electors = Majority::of(configurations.map(|it| &it.electors))?;
+        let electors = Majority::of(configurations.map(|it| (&it.electors, None)))?;
         let mut candidates = &voters.nodes | &electors.nodes;
         let supports = |node| self.supporting.contains(&node);
         let mut cuts = Vec::new();
