@@ -133,14 +133,18 @@ impl Observations {
                 let blind = stalls::blind_periods(&self.contacts, &self.faults);
                 availability::judge(promise, &counts.writes, &self.faults, &blind)
             });
-            properties.push(match between_faults {
+            let mut property = match between_faults {
                 Some(violated) if violated.verdict == Verdict::Invalid => {
                     others.clear();
                     violated
                 }
                 Some(property) if promised.is_empty() => property,
                 _ => stalls::judge(promise, &promised, logs),
-            });
+            };
+            let note = stalls::note_on_outage(promise, &counts.silences);
+            let is_valid = property.verdict == Verdict::Valid;
+            property.report.notes.extend(note.filter(|_| is_valid));
+            properties.push(property);
         }
         // The property `recovery` tells of a cluster that never serves again.
         let has_recovered = self

@@ -259,7 +259,7 @@ impl Silences {
     }
 
     /// The longest silence of the cluster or of any group.
-    pub(super) fn longest_ms(&self, access: Access) -> f64 {
+    pub(crate) fn longest_ms(&self, access: Access) -> f64 {
         let scopes = self.groups.values().chain([&self.cluster]);
         scopes
             .map(|it| it.series(access).longest_ms())

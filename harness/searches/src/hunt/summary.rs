@@ -238,7 +238,7 @@ impl Summary {
         if finding.verdict == Verdict::Unknown {
             writeln!(
                 f,
-                "  verdict:    unknown; no fault explains it, but it proves no bug"
+                "  verdict:    unknown; it may be a bug, but no run proves that"
             )?;
             return writeln!(f, "  read it:    {}\n", place.command_to_read("report", id));
         }

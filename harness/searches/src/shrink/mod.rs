@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use anyhow::Result;
 use ordeal_playbook::short_form;
-use ordeal_review::findings::RECIPE;
+use ordeal_review::findings::{self, RECIPE};
 use ordeal_review::report::many;
 use ordeal_runner::Plan;
 use ordeal_store::RunFolder;
@@ -93,8 +93,10 @@ pub fn shrink(
     limits: SearchLimits,
 ) -> Result<Shrunk> {
     let (plan, results) = Plan::replay_with_results(recorded)?;
+    let evidence = failure.evidence(&results);
+    let symptom = evidence.map_or(failure.to_string(), |it| findings::symptom(&failure, &it));
     pool.progress
-        .log(&format!("looking for smaller runs with {failure}"));
+        .log(&format!("looking for smaller runs with: {symptom}"));
     let mut search = Search {
         pool,
         limits,

@@ -190,7 +190,7 @@ fn describe(finding: &Finding, related: &[Finding]) -> String {
         );
     }
     if finding.verdict == Verdict::Unknown {
-        seen += "\n  verdict:  unknown; no fault explains it, but it proves no bug";
+        seen += "\n  verdict:  unknown; it may be a bug, but no run proves that";
     }
     if let Some(listed) = &finding.listed_as {
         let _ = write!(

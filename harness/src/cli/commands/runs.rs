@@ -68,6 +68,8 @@ struct Row {
     reason: Option<String>,
     /// See [`is_miss`].
     is_miss: bool,
+    /// True if it is valid, but has a long stall.
+    is_stalled: bool,
 }
 
 const REASON_BYTES_MAX: usize = 200;
@@ -121,7 +123,8 @@ impl Runs {
             let numbers = [row.ops, row.faults as u64, row.seed].map(|it| it.to_string());
             let reason = row.reason.iter().filter(|_| has_reasons);
             let reason = reason.map(|it| clip(&plain(it), REASON_BYTES_MAX));
-            let cells = [row.run.clone(), row.verdict.into()].into_iter();
+            let stalled = if row.is_stalled { ", but stalled" } else { "" };
+            let cells = [row.run.clone(), format!("{}{stalled}", row.verdict)].into_iter();
             table.add_row(cells.chain(numbers).chain(reason));
         }
         // Names must stay whole, to be copied.
@@ -173,6 +176,7 @@ fn row(name: &str, folder: &RunFolder) -> Row {
             .iter()
             .zip(&results)
             .any(|(record, results)| is_miss(record, results)),
+        is_stalled: results.as_ref().is_some_and(Results::is_valid_but_stalled),
         seed: record.map_or(0, |record| record.seed),
         ops: results.as_ref().map_or(0, |it| it.figures.ops),
         reason: results.as_ref().and_then(Results::reason),

@@ -318,6 +318,10 @@ impl Results {
             .find(|it| it.kind == PropertyKind::Progress)
     }
 
+    pub fn is_valid_but_stalled(&self) -> bool {
+        self.verdict == Verdict::Valid && self.stall().is_some()
+    }
+
     /// The gaps that no property tells of.
     pub fn other_gaps(&self) -> impl Iterator<Item = &Gap> {
         self.gaps.iter().filter(|it| it.property.is_none())

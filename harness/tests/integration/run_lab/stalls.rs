@@ -44,8 +44,16 @@ fn a_stall_is_only_found_while_a_majority_is_connected() {
         &["n2, n3 were running and reached each other"],
     );
 
-    lab.run(&playbook("kill: majority", promise)).exits(0);
+    let control = lab.run(&playbook("kill: majority", promise)).exits(0);
     assert_eq!(lab.results()["figures"]["stalls"], json!(null));
+    assert_contains(&control.stdout, &["which the promise does not cover"]);
+    assert!(!lab.ordeal("runs").exits(0).stdout.contains("stalled"));
+
+    let unpromised = lab.run(&playbook("partition: leader", "")).exits(0);
+    if lab.results()["figures"]["stalls"][0]["starved_ns"].as_u64() < Some(1_000_000_000) {
+        assert_contains(&unpromised.stdout, &["VALID, BUT STALLED"]);
+        assert_contains(&lab.ordeal("runs").exits(0).stdout, &["valid, but stalled"]);
+    }
 }
 
 /// Two shards of one node each. A node keeps the keys of its parity, and refers clients to the other one.

@@ -113,9 +113,10 @@ impl Circumstances {
         let time = moment_ns(time_ns);
         // Any earlier fault may have damaged a node's state.
         let (nodes, faults_since_ns) = match property.kind {
-            PropertyKind::Availability if property.nodes().next().is_some() => {
-                (format!("{named} could have served at {time}."), time_ns)
-            }
+            PropertyKind::Availability if property.nodes().next().is_some() => (
+                format!("The promised time ran out at {time}, although {named} could have served."),
+                time_ns,
+            ),
             PropertyKind::Availability => (cluster.outage(time_ns), time_ns),
             PropertyKind::Replicas => (format!("Found by comparing {named} after the run."), 0),
             _ => (format!("Found in the state of {named} at {time}."), 0),

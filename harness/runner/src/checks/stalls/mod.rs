@@ -27,7 +27,7 @@ use ordeal_system::{Layout, System};
 
 use crate::monitors::contact::{Contact, Contacts};
 use crate::tally::silences::{Scope, Silence, Silences};
-use crate::tally::{Counts, KeyGroups};
+use crate::tally::{Access, Counts, KeyGroups};
 use model::{ClusterModel, Obstacle, overlap};
 use search::Quorum;
 
@@ -280,6 +280,18 @@ pub(crate) fn judge(promise: &Availability, stalls: &[&Stall], logs: Logs<'_>) -
         .explanation
         .clone_from(&property.report.explanation);
     property
+}
+
+/// Says why a promise holds although writes have stopped for longer than it allows.
+pub(crate) fn note_on_outage(promise: &Availability, silences: &Silences) -> Option<String> {
+    let seconds = silences.longest_ms(Access::Write) / 1e3;
+    (promise.during.is_some() && seconds > promise.within.0.as_secs_f64()).then(|| {
+        format!(
+            "writes stopped for {seconds:.1} s, which the promise does not cover: for at most {} of that time, enough nodes \
+             were asked and known to be connected",
+            promise.within
+        )
+    })
 }
 
 /// The property that tells of stalls which nothing forbids. It holds, and has an incident for the findings.

@@ -128,6 +128,13 @@ fn a_write_ends_an_outage_and_a_node_that_is_not_asked_leaves_it_unknown() {
 }
 
 #[test]
+fn a_promise_that_holds_names_a_longer_outage_that_it_does_not_cover() {
+    let promise = promise(Some(While::Majority));
+    assert_eq!(note_on_outage(&promise, &silences(&["++---++"; 3])), None);
+    assert!(note_on_outage(&promise, &silences(&[FAILING; 3])).is_some());
+}
+
+#[test]
 fn one_key_can_stall_while_the_others_take_writes() {
     let clients = ["++bbbbbbbbbbbbbb++"; 3];
     let stalls = stalls_of(clients, &[], &Vec::new(), true);
@@ -163,12 +170,16 @@ fn a_shard_stalls_only_while_its_own_nodes_and_most_electors_could_serve() {
         (group.name, group.nodes, group.electors) = (name.into(), names(nodes), names("n1 n2 n3"));
         layout.groups.push(group);
     }
-    for (killed, expected) in [
-        (&["n6"][..], Some("n1 n2 n3 n5")),
-        (&["n3", "n4", "n6"], Some("n1 n2 n5")),
-        (&["n5"], None),
-        (&["n1", "n3"], None),
+    for (killed, quorum, expected) in [
+        (&["n6"][..], None, Some("n1 n2 n3 n5")),
+        (&["n3", "n4", "n6"], None, Some("n1 n2 n5")),
+        (&["n5"], None, None),
+        (&["n2"], None, None),
+        (&["n2"], Some(1), Some("n1 n3 n5")),
+        (&["n2", "n5"], Some(1), None),
+        (&["n1", "n3"], None, None),
     ] {
+        layout.groups[1].quorum = quorum;
         let facts = Facts {
             system: &plan.system,
             faults: &[fault("kill: one", killed, &[])],
@@ -189,7 +200,8 @@ fn a_shard_stalls_only_while_its_own_nodes_and_most_electors_could_serve() {
         };
         let doubted = find(&unplaced, Some(&promise(Some(While::Majority))));
         let is_doubted = verdict_of(&doubted) == Verdict::Unknown;
-        assert_eq!(is_doubted, killed == ["n6"], "{killed:?}");
+        let all_could_serve = killed == ["n6"] || (killed, quorum) == (&["n2"], Some(1));
+        assert_eq!(is_doubted, all_could_serve, "{killed:?}");
         for stall in stalls {
             assert_eq!(stall.group.as_deref(), Some("2"));
             assert!(!is_promised(&stall, Some(&promise(None))));
@@ -252,7 +264,9 @@ fn longest_by_brute_force(model: &ClusterModel, silence: &Silence, nodes: usize)
         let mut active = model.obstacles.iter().filter(|it| it.0.contains(&tick));
         let is_asked = |node: &usize| silence.asked[node].iter().any(|it| it.contains(&tick));
         own.is_subset(&voters.nodes)
-            && 2 * own.len() > voters.nodes.len()
+            && voters
+                .quorum
+                .map_or(2 * own.len() > voters.nodes.len(), |it| own.len() >= it)
             && own.iter().all(is_asked)
             && electors.is_subset(&voters.electors)
             && (2 * electors.len() > voters.electors.len() || voters.electors.is_empty())
@@ -302,6 +316,7 @@ fn the_search_agrees_with_brute_force_on_random_schedules() {
         if nodes <= 4 && random.random_bool(0.5) {
             for (_, voters) in &mut model.voters {
                 voters.nodes.retain(|_| random.random_bool(0.7));
+                voters.quorum = random.random_bool(0.4).then(|| random.random_range(1..=2));
                 voters.electors = (0..nodes)
                     .filter(|it| *it == 0 || random.random_bool(0.7))
                     .collect();
