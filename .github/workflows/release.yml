@@ -10,6 +10,7 @@ jobs:
     runs-on: ${{ matrix.runner }}
     steps:
       - uses: actions/checkout@v4
+      - run: sudo apt-get update && sudo apt-get install --yes qemu-user
       - run: .ci/package
       - name: The tag is the version
         run: ls target/dist/ordeal_"${GITHUB_REF_NAME#v}"_*.deb
