@@ -65,7 +65,7 @@ pub async fn ask(control: &Control, systems: &[Arc<System>]) -> Result<()> {
     let describing = new.iter().map(|(session, its, _)| describe(session, its));
     let hosts = try_join_all(describing).await?.join("\n");
     note(format_args!(
-        "Ordeal will work as root on these hosts, and its faults can disturb other services there:\n\
+        "Ordeal will work as root on these hosts, and the faults that a test injects can disturb other services there:\n\
          {hosts}\n`ordeal uninstall --on {}` removes everything again.",
         control.selector()
     ));
@@ -89,7 +89,7 @@ async fn describe(session: &Session, systems: &[&Arc<System>]) -> Result<String>
         let definition = &system.definition;
         let node = system.node(session.name()).expect("it runs on this host");
         let folders = system.emptied_folders(node)?.into_iter();
-        lines.extend(folders.map(|folder| format!("\n    empty {folder}")));
+        lines.extend(folders.map(|folder| format!("\n    delete everything in {folder}")));
         for (folder, aside) in system.conflicts(session, node).await?.moved {
             lines.insert(format!(
                 "\n    move the files in {folder}, which are not Ordeal's, to {aside}"

@@ -55,7 +55,7 @@ fn a_user_is_asked_once_for_each_host_and_folder() {
     let before = hosts.state();
     let shown = [
         "n1 (10.77.0.11)",
-        "empty /srv/data",
+        "delete everything in /srv/data",
         "not Ordeal's, to /srv/data.before-ordeal",
         "nothing was changed",
     ];
@@ -68,7 +68,7 @@ fn a_user_is_asked_once_for_each_host_and_folder() {
 
     write_system(&hosts, "/srv/other");
     let deploy = "cluster deploy --system ./idle.yaml";
-    let shown = ["empty /srv/other", "nothing was changed"];
+    let shown = ["delete everything in /srv/other", "nothing was changed"];
     assert_contains(&at_terminal(&hosts, deploy, "n"), &shown);
     assert!(!hosts.path("n1", "/srv/other").exists());
     let script = hosts.ordeal("run test.yaml --on hosts.yaml").attempt();

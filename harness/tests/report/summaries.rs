@@ -150,10 +150,7 @@ fn a_role_that_changed_around_the_answer_is_uncertain() {
     });
     std::fs::write(folder.join("gauges.jsonl"), polls.concat()).expect("the folder is ours");
     let text = report(&folder, "text");
-    assert_contains(
-        &text,
-        &["n5 (leader before it, follower after it) returned 17"],
-    );
+    assert_contains(&text, &["n5 (leader, then follower) returned 17"]);
 }
 
 #[test]

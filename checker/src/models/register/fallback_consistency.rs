@@ -102,7 +102,7 @@ impl Guarantees {
             (_, LevelStatus::Holds) => {
                 "causal consistency holds, sequential consistency was not decided"
             }
-            (_, LevelStatus::Violated) => "not even causal consistency holds",
+            (_, LevelStatus::Violated) => "sequential and causal consistency are violated too",
             _ => "sequential and causal consistency were not decided",
         };
         let count = |number: u64, what: &str| match number {
@@ -139,7 +139,7 @@ impl Guarantees {
             [] => String::new(),
             shares => format!(" ({})", shares.join(", ")),
         };
-        format!("What still holds: {order}; {reads}{shares}.")
+        format!("Weaker guarantees: {order}; {reads}{shares}.")
     }
 
     fn details(&self) -> Value {

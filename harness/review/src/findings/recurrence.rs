@@ -69,9 +69,9 @@ pub fn recurrence(run: &Path, failure: &Failure) -> Vec<bool> {
 pub(crate) fn how_often(run: &Path, failure: &Failure) -> String {
     let runs = recurrence(run, failure);
     match (runs.iter().filter(|it| **it).count(), runs.len()) {
-        (_, 0 | 1) => "These steps were tried once.".to_owned(),
+        (_, 0 | 1) => "This test was run once.".to_owned(),
         (failed, all) => {
-            format!("It occurred in {failed} of {all} runs with these steps, counting the first.")
+            format!("It occurred in {failed} of {all} runs of this test, counting the first.")
         }
     }
 }

@@ -1,5 +1,6 @@
 //! `ordeal findings`: lists the distinct bugs of a store, and keeps track of their states.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::SystemTime;
 
@@ -106,7 +107,7 @@ impl Findings {
                     finding.note_in(&mut known).fixed = Some(Fix { build, at });
                     known.write(&file)?;
                 }
-                let (exit, text) = conclusion(context, &finding, &result);
+                let (exit, text) = conclusion(context, &finding, &result, &set.values());
                 context.print(&result, text)?;
                 Ok(exit)
             }
@@ -180,7 +181,7 @@ fn describe(finding: &Finding, related: &[Finding]) -> String {
         seen = format!("first {seen}, last {}", when(&finding.last));
     }
     if let Some(build) = &finding.fixed_in {
-        let _ = write!(seen, "; not on build {build}");
+        let _ = write!(seen, "; a retest has passed on build {build}");
     }
     if let Some(workload) = &finding.fails_without_faults {
         let _ = write!(
@@ -236,10 +237,20 @@ fn describe(finding: &Finding, related: &[Finding]) -> String {
     lines.join("\n") + "\n\n"
 }
 
-fn conclusion(context: &Context, finding: &Finding, result: &Retest) -> (Exit, String) {
-    let (id, build, before) = (&finding.id, &result.build, result.before);
+fn conclusion(
+    context: &Context,
+    finding: &Finding,
+    result: &Retest,
+    settings: &BTreeMap<String, String>,
+) -> (Exit, String) {
+    let (id, mut build, before) = (&finding.id, result.build.clone(), result.before);
+    // The same build may still fail without them.
+    for (at, (name, value)) in settings.iter().enumerate() {
+        let word = if at == 0 { " with" } else { "," };
+        let _ = write!(build, "{word} {name}={value}");
+    }
     let evidence = format!(
-        "{} passed with all faults, and {} of {} repetitions failed before; confidence: {}%",
+        "{} passed with all faults installed, and {} of {} repetitions failed before; confidence: {}%",
         many(result.passed as usize, "run"),
         before.failed,
         before.runs,

@@ -63,9 +63,7 @@ impl fmt::Display for Seen {
         match self {
             Self::Steady(role) => f.write_str(role),
             Self::Last(role) => write!(f, "last seen as {role}"),
-            Self::Changing(before, after) => {
-                write!(f, "{before} before it, {after} after it")
-            }
+            Self::Changing(before, after) => write!(f, "{before}, then {after}"),
         }
     }
 }

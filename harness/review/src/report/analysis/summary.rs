@@ -273,7 +273,7 @@ fn figures(timeline: &Timeline) -> Vec<Figure> {
     let (outage_ns, since) = match timeline.outage_ns {
         Some((start, end)) => (
             end - start,
-            format!("of all operations, from {}", moment_ns(start)),
+            format!("between two answers, from {}", moment_ns(start)),
         ),
         None => (0, String::new()),
     };

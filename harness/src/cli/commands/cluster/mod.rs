@@ -503,7 +503,7 @@ fn steps_to_rejoin(cluster: &Founded) -> String {
     }
     if !cluster.joining.is_empty() {
         parts.push(format!(
-            "to add the others without their old data, run:\n  ordeal cluster deploy --join {}{}",
+            "to add other hosts without their old data, run this for those that you want:\n  ordeal cluster deploy --join {}{}",
             cluster.joining.join(" "),
             additions(&cluster.joining)
         ));
