@@ -101,13 +101,13 @@ impl Findings {
                     (&labs).into(),
                     Progress::brief(context.json),
                 )?;
+                let build = retested_build(&finding, &result, &set.values());
+                let (exit, text) = conclusion(context, &finding, &result, &build);
                 if result.is_fixed {
-                    let (build, at, mut known) =
-                        (result.build.clone(), Timestamp(SystemTime::now()), read()?);
+                    let (at, mut known) = (Timestamp(SystemTime::now()), read()?);
                     finding.note_in(&mut known).fixed = Some(Fix { build, at });
                     known.write(&file)?;
                 }
-                let (exit, text) = conclusion(context, &finding, &result, &set.values());
                 context.print(&result, text)?;
                 Ok(exit)
             }
@@ -237,18 +237,23 @@ fn describe(finding: &Finding, related: &[Finding]) -> String {
     lines.join("\n") + "\n\n"
 }
 
+/// Names the build of a retest. If that build has failed before, only the settings can have fixed the bug.
+fn retested_build(finding: &Finding, result: &Retest, set: &BTreeMap<String, String>) -> String {
+    if set.is_empty() || result.build != finding.last.build {
+        return result.build.clone();
+    }
+    // Without their values, which may be secrets.
+    let names: Vec<String> = set.keys().map(|name| format!("`{name}`")).collect();
+    format!("{} with {} changed", result.build, names.join(", "))
+}
+
 fn conclusion(
     context: &Context,
     finding: &Finding,
     result: &Retest,
-    settings: &BTreeMap<String, String>,
+    build: &str,
 ) -> (Exit, String) {
-    let (id, mut build, before) = (&finding.id, result.build.clone(), result.before);
-    // The same build may still fail without them.
-    for (at, (name, value)) in settings.iter().enumerate() {
-        let word = if at == 0 { " with" } else { "," };
-        let _ = write!(build, "{word} {name}={value}");
-    }
+    let (id, before) = (&finding.id, result.before);
     let evidence = format!(
         "{} passed with all faults installed, and {} of {} repetitions failed before; confidence: {}%",
         many(result.passed as usize, "run"),

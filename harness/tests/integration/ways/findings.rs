@@ -50,6 +50,8 @@ fn two_panics_are_two_findings_that_become_known_fixed_and_back() {
         &["is fixed", "3 runs passed", "97%"],
     );
     assert_eq!(field("state", 0), ["known", "fixed"]);
+    let listed = site.ordeal("findings").exits(0).stdout;
+    assert_contains(&listed, &["a retest has passed", "with `flaw` changed"]);
     assert_contains(&retest("").exits(1).stdout, &["is not fixed"]);
     assert_eq!(field("state", 1), ["known", "back"]);
     let moved = retest("--set flaw=another-panic --runs 1").exits(1);

@@ -322,9 +322,12 @@ fn outage_figure(results: &Results) -> Option<Figure> {
         name: "Without writes",
         value: time(writes_ms),
         note: if reads_ms > 0.0 {
-            format!("at most; without reads {}", time(reads_ms))
+            format!(
+                "at most, while clients tried; without reads {}",
+                time(reads_ms)
+            )
         } else {
-            "at most; reads went on".into()
+            "at most, while clients tried; reads went on".into()
         },
     })
 }
