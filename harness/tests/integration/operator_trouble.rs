@@ -72,13 +72,14 @@ fn release(lab: &Lab) {
     lab.exec("n1", &["touch", "/run/go"]).exits(0);
 }
 
-/// Waits until the cluster has no other problem than an unfinished upgrade.
-fn wait_until_only_the_programs_differ(lab: &Lab) {
+/// Waits until the cluster has no other problem than an unfinished upgrade, and those with a text of `also`.
+fn wait_until_only_the_programs_differ(lab: &Lab, also: &[&str]) {
+    let expected = [&["different programs", "unchecked:"], also].concat();
     wait_until("the cluster is healthy but for its programs", || {
         let health = lab.ordeal("cluster health").attempt();
         let mut problems = health.stdout.lines().skip(1);
         matches!(health.code, Some(0 | 1))
-            && problems.all(|it| it.contains("different programs") || it.contains("unchecked:"))
+            && problems.all(|it| expected.iter().any(|text| it.contains(text)))
     });
 }
 
@@ -368,7 +369,7 @@ fn an_interrupted_upgrade_finishes_its_node_and_names_the_rest() {
     release(&lab);
     let message = finish(upgrade).exits(2).stderr;
     assert_contains(&message, &["complete on n1, and has not begun on n2, n3"]);
-    wait_until_only_the_programs_differ(&lab);
+    wait_until_only_the_programs_differ(&lab, &[]);
     assert_eq!(commands(&message), ["cluster upgrade --binary next n2 n3"]);
     lab.ordeal(commands(&message)[0]).exits(0);
     wait_until_healthy(&lab);
@@ -397,7 +398,7 @@ fn an_abandoned_upgrade_is_continued_by_the_commands_that_it_names() {
     release(&lab);
     for command in commands(&message) {
         lab.ordeal(command).exits(0);
-        wait_until_only_the_programs_differ(&lab);
+        wait_until_only_the_programs_differ(&lab, &["n1 differs from the record"]);
     }
     wait_until_healthy(&lab);
     let programs = lab.exec("n1", &["ls", "/var/lib/ordeal/bin"]).stdout;
