@@ -140,7 +140,11 @@ fn a_colleague_gets_the_program_parameters_certificates_and_token_from_the_hosts
     other("members set n1 n2 n3").exits(0);
     assert!(std::fs::read(hosts.path("n3", "/var/lib/ordeal/bin/special")).unwrap() == program);
     other("cluster backup b.tgz").exits(0);
-    assert!(!other("cluster health").exits(0).stdout.contains("served"));
+    wait_until("the served certificates have been checked", || {
+        let health = other("cluster health").exits(0).stdout;
+        println!("{health}");
+        !health.contains("served")
+    });
     let for_files = |script| {
         let each = "cd /var/lib/ordeal; for it in tls/node.pem bin/special";
         hosts
