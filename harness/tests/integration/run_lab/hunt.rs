@@ -107,7 +107,11 @@ fn a_generated_episode_passes_on_a_sound_node_and_says_what_it_has_reached() {
     let page = std::fs::read_to_string(lab.folder.join(summary["page"].as_str().expect("a page")));
     assert_contains(
         &page.expect("the page"),
-        &["0 findings in 1 run", "<th>comet</th>", ">not recognised<"],
+        &[
+            "0 findings in 1 run",
+            "<th>election</th>",
+            "Not recognised in the logs: comet",
+        ],
     );
 }
 
