@@ -143,7 +143,16 @@ fn try_names_each_mistake() {
 }
 
 #[test]
-fn no_mistake_turns_a_verdict() {
+fn no_mistake_makes_a_sound_system_invalid() {
+    no_mistake_turns_the_verdict(true);
+}
+
+#[test]
+fn no_mistake_makes_a_broken_system_valid() {
+    no_mistake_turns_the_verdict(false);
+}
+
+fn no_mistake_turns_the_verdict(is_sound: bool) {
     if !has_root() {
         return;
     }
@@ -153,8 +162,6 @@ fn no_mistake_turns_a_verdict() {
     check_cases(cases, 1, |damage| {
         let (lab, names) = (damage.lab(), damage.names());
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
-        [true, false]
-            .into_iter()
-            .try_for_each(|is_sound| judge(&run(&lab, is_sound), is_sound, &names))
+        judge(&run(&lab, is_sound), is_sound, &names)
     });
 }
