@@ -87,14 +87,18 @@ pub(crate) fn verify(depth: Depth) -> bool {
     ]);
     let playbooks = [
         ("a sound cluster passes", "quickstart.yaml", 0),
-        ("a broken cluster is caught", "canary/stale-reads.yaml", 1),
+        (
+            "a broken cluster is caught",
+            "canary/stale-reads.yaml --stop-on-violation",
+            1,
+        ),
     ];
     let no_labs = if is_root { None } else { lab_error() };
-    for (name, file, exit_code) in playbooks {
+    for (name, arguments, exit_code) in playbooks {
         if let Some(why) = &no_labs {
             totals.skipped.insert(format!("{name}: {why}"));
         } else {
-            outcomes.push(run_expecting(name, &mut playbook(file), exit_code));
+            outcomes.push(run_expecting(name, &mut playbook(arguments), exit_code));
         }
     }
     summarize(&outcomes, totals, (depth == Depth::Usual).then_some(BUDGET))
@@ -269,9 +273,9 @@ fn lab_error() -> Option<String> {
 }
 
 /// A run of a playbook on a lab of its own.
-fn playbook(file: &str) -> Command {
+fn playbook(arguments: &str) -> Command {
     let mut command = ordeal(&format!(
-        "run playbooks/raft-node/{file} --on lab:verify --store"
+        "run playbooks/raft-node/{arguments} --on lab:verify --store"
     ));
     command.arg(binaries("verify-store"));
     command

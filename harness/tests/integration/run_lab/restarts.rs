@@ -67,7 +67,7 @@ fn an_exit_is_a_finding_although_the_harness_fails_later() {
         .split_inclusive("faults:")
         .next()
         .unwrap()
-        .replace("during: 3s", "during: 60s")
+        .replace("during: 3s", "during: 20s")
         + faults;
     lab.run(&playbook)
         .arg("--set=system.failure=crc mismatch")
