@@ -1,8 +1,8 @@
 //! Runs one command: passes its output through, times it, and checks its exit code.
 
-use std::io::{BufRead, BufReader};
+use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 /// The result of a step.
@@ -48,12 +48,9 @@ pub(crate) fn run(name: &'static str, command: &mut Command) -> Outcome {
 /// Runs a command in the repository's top folder and expects the given exit code.
 pub(crate) fn run_expecting(name: &'static str, command: &mut Command, code: i32) -> Outcome {
     println!("\n==> {name}");
-    remove_package_variables(command);
     let start = Instant::now();
     let mut lines = Vec::new();
-    let status = command
-        .current_dir(root())
-        .stdin(Stdio::null())
+    let status = prepared(command)
         .stdout(Stdio::piped())
         .spawn()
         .and_then(|mut child| {
@@ -65,20 +62,56 @@ pub(crate) fn run_expecting(name: &'static str, command: &mut Command, code: i32
             }
             child.wait()
         });
-    let ok = match status {
+    let ok = has_code(command, status, code);
+    ended(name, ok, start.elapsed(), lines)
+}
+
+/// Starts a command that must exit with 0, so that other steps can run meanwhile. The result waits for it, and only
+/// then prints its output.
+pub(crate) fn start(name: &'static str, mut command: Command) -> impl FnOnce() -> Outcome {
+    let running = std::thread::spawn(move || {
+        let start = Instant::now();
+        let output = prepared(&mut command).output();
+        (command, output, start.elapsed())
+    });
+    move || {
+        println!("\n==> {name}, which ran beside the steps before");
+        let (command, output, elapsed) = running.join().expect("the thread only waits");
+        let mut lines = Vec::new();
+        let status = output.map(|output| {
+            let stdout = String::from_utf8_lossy(&output.stdout);
+            eprint!("{}", String::from_utf8_lossy(&output.stderr));
+            print!("{stdout}");
+            lines.extend(stdout.lines().map(str::to_owned));
+            output.status
+        });
+        ended(name, has_code(&command, status, 0), elapsed, lines)
+    }
+}
+
+fn prepared(command: &mut Command) -> &mut Command {
+    remove_package_variables(command);
+    command.current_dir(root()).stdin(Stdio::null())
+}
+
+fn has_code(command: &Command, status: io::Result<ExitStatus>, code: i32) -> bool {
+    match status {
         Ok(status) => status.code() == Some(code),
         Err(error) => {
             eprintln!("error: cannot run {command:?}: {error}");
             false
         }
-    };
+    }
+}
+
+fn ended(name: &'static str, ok: bool, elapsed: Duration, lines: Vec<String>) -> Outcome {
     let outcome = Outcome {
         name,
         ok,
-        elapsed: start.elapsed(),
+        elapsed,
         lines,
     };
-    let seconds = outcome.elapsed.as_secs_f64();
+    let seconds = elapsed.as_secs_f64();
     println!("<== {name}: {} in {seconds:.1} s", outcome.result());
     outcome
 }
@@ -105,5 +138,20 @@ mod tests {
         command.args(["CARGO_MANIFEST_DIR", "CARGO_PKG_NAME", "CARGO_TARGET_DIR"]);
         command.env("CARGO_TARGET_DIR", "kept");
         assert_eq!(run("printenv", &mut command).lines, ["kept"]);
+    }
+
+    #[test]
+    fn a_step_beside_others_keeps_its_output_and_its_failure() {
+        let shell = |script: &str| {
+            let mut command = Command::new("sh");
+            command.args(["-c", script]);
+            start("sh", command)
+        };
+        let (passing, failing) = (shell("echo SKIPPED it"), shell("exit 1"));
+        let passed = passing();
+        assert!(passed.ok);
+        assert_eq!(passed.lines, ["SKIPPED it"]);
+        assert!(!failing().ok);
+        assert!(!start("missing", Command::new("/no/such/program"))().ok);
     }
 }

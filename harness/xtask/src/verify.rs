@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use crate::machine::{is_root, obstacle_to_labs};
-use crate::step::{Outcome, binaries, cargo, root, run, run_expecting};
+use crate::step::{Outcome, binaries, cargo, root, run, run_expecting, start};
 use crate::totals::Totals;
 
 /// The known bugs are built on their own, so that everything else is tested as it ships. With `--workspace` and a
@@ -41,13 +41,16 @@ pub(crate) fn verify(depth: Depth) -> bool {
             "note: without root, the tests that need hosts, containers, disks or packages are skipped"
         );
     }
-    let mut outcomes = lint();
+    let mut outcomes = vec![run("files for CI services", &mut script("check-workflows"))];
+    // On a fresh machine, this mostly waits for downloads. It follows the step that installs Python's `venv`.
+    let other_languages = start("other languages", script("lint"));
+    outcomes.extend(lint_rust());
     let docs = "doc --no-deps --document-private-items --workspace --features ordeal-node/bugs";
     outcomes.extend([
-        run("files for CI services", &mut script("check-workflows")),
         run("docs", cargo(docs).env("RUSTDOCFLAGS", "-D warnings")),
         run("build the broken node", &mut broken_node()),
         run("build", &mut cargo(BUILD)),
+        other_languages(),
     ]);
     if is_root {
         outcomes.push(run("doctor", &mut ordeal("doctor --fix")));
@@ -106,7 +109,8 @@ pub(crate) fn verify(depth: Depth) -> bool {
 
 /// `cargo verify quick`: formatting, lints, and the tests that need no lab.
 pub(crate) fn quick() -> bool {
-    let mut outcomes = lint();
+    let mut outcomes = lint_rust();
+    outcomes.push(run("other languages", &mut script("lint")));
     let (mut tests, mut totals) = (nextest("--workspace", Depth::Usual), Totals::default());
     outcomes.push(test("tests", tests.env("ORDEAL_QUICK", "1"), &mut totals));
     summarize(&outcomes, totals, None)
@@ -152,12 +156,11 @@ pub(crate) fn semver() -> bool {
     run("semver", &mut script("check-semver")).ok
 }
 
-fn lint() -> Vec<Outcome> {
+fn lint_rust() -> Vec<Outcome> {
     // With the feature, because it only adds code.
     let clippy = "clippy --all-targets --workspace --features ordeal-node/bugs -- -D warnings";
     vec![
         run("format", &mut cargo("fmt --all --check")),
-        run("other languages", &mut script("lint")),
         run("clippy", &mut cargo(clippy)),
     ]
 }
