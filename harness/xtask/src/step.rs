@@ -147,10 +147,10 @@ mod tests {
             command.args(["-c", script]);
             start("sh", command)
         };
-        let (passing, failing) = (shell("echo SKIPPED it"), shell("exit 1"));
+        let (passing, failing) = (shell("echo kept"), shell("exit 1"));
         let passed = passing();
         assert!(passed.ok);
-        assert_eq!(passed.lines, ["SKIPPED it"]);
+        assert_eq!(passed.lines, ["kept"]);
         assert!(!failing().ok);
         assert!(!start("missing", Command::new("/no/such/program"))().ok);
     }
