@@ -1,10 +1,9 @@
 //! The operator's commands on a live cluster: our own node, and etcd.
 
 use std::io::{BufRead, BufReader};
-use std::path::Path;
 
 use crate::support::{
-    Lab, Run, assert_contains, built, finish, ordeal, read, repository, signal, skip,
+    Lab, Run, assert_contains, built, finish, install, ordeal, read, repository, signal,
 };
 use serde_json::{Value, json};
 
@@ -277,16 +276,10 @@ fn commands_work_on_the_cluster_chosen_with_use() {
 
 #[test]
 fn status_and_members_work_on_etcd() {
-    if !["/usr/bin/etcd", "/usr/local/bin/etcd"]
-        .iter()
-        .any(|file| Path::new(file).is_file())
-    {
-        skip("install the package etcd-server");
-        return;
-    }
     let Some(lab) = Lab::of_root("etcd", 4) else {
         return;
     };
+    install("etcd-server", "etcd");
     let deployed = lab.ordeal("cluster deploy n1 n2 n3 --system etcd").exits(0);
     assert_contains(&deployed.stdout, &["etcd is deployed on n1, n2, n3"]);
 
