@@ -79,6 +79,12 @@ pub(crate) fn verify(depth: Depth) -> bool {
             .skipped
             .insert("recorded histories: set ORDEAL_HISTORIES to their folder".into());
     }
+    let (sound, broken) = ("a sound cluster passes", "a broken cluster is caught");
+    let no_labs = if is_root { None } else { lab_error() };
+    // Its clients have a low rate, so it mostly waits.
+    let sound_run = no_labs
+        .is_none()
+        .then(|| start(sound, playbook("quickstart.yaml --on lab:verify")));
     let mut simulation = nextest(&format!("{WITH_BUGS} bugs::"), Depth::All);
     outcomes.extend([
         test(
@@ -88,22 +94,14 @@ pub(crate) fn verify(depth: Depth) -> bool {
         ),
         run("examples in the docs", &mut cargo("test --workspace --doc")),
     ]);
-    let playbooks = [
-        ("a sound cluster passes", "quickstart.yaml", 0),
-        (
-            "a broken cluster is caught",
-            "canary/stale-reads.yaml --stop-on-violation",
-            1,
-        ),
-    ];
-    let no_labs = if is_root { None } else { lab_error() };
-    for (name, arguments, exit_code) in playbooks {
-        if let Some(why) = &no_labs {
-            totals.skipped.insert(format!("{name}: {why}"));
-        } else {
-            outcomes.push(run_expecting(name, &mut playbook(arguments), exit_code));
-        }
+    if let Some(why) = no_labs {
+        let skipped = [sound, broken].map(|name| format!("{name}: {why}"));
+        totals.skipped.extend(skipped);
+    } else {
+        let canary = "canary/stale-reads.yaml --stop-on-violation --on lab:verify-canary";
+        outcomes.push(run_expecting(broken, &mut playbook(canary), 1));
     }
+    outcomes.extend(sound_run.map(|wait| wait()));
     summarize(&outcomes, totals, (depth == Depth::Usual).then_some(BUDGET))
 }
 
@@ -278,11 +276,9 @@ fn lab_error() -> Option<String> {
     error
 }
 
-/// A run of a playbook on a lab of its own.
+/// A run of one of the node's playbooks.
 fn playbook(arguments: &str) -> Command {
-    let mut command = ordeal(&format!(
-        "run playbooks/raft-node/{arguments} --on lab:verify --store"
-    ));
+    let mut command = ordeal(&format!("run playbooks/raft-node/{arguments} --store"));
     command.arg(binaries("verify-store"));
     command
 }
