@@ -12,6 +12,8 @@ use super::disk::Disk;
 use crate::storage::error::StorageError;
 use crate::storage::file::open_or_create;
 use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 /// `batch u64 | crc32c of that u32`. Written within one disk sector, so it cannot be torn.
@@ -41,10 +43,18 @@ pub(super) fn read(log_dir: &Path) -> u64 {
 }
 
 impl SyncedMark {
+    /// Fills a new file with zeros, which are no valid record, so that a later write needs no free space.
     pub(super) fn open(log_dir: &Path) -> Result<SyncedMark, StorageError> {
         let path = path(log_dir);
+        let open = || -> io::Result<File> {
+            let file = open_or_create(&path)?;
+            if file.metadata()?.len() == 0 {
+                file.write_all_at(&[0; LEN], 0)?;
+            }
+            Ok(file)
+        };
         Ok(SyncedMark {
-            file: open_or_create(&path).map_err(|e| StorageError::io("open", &path, e))?,
+            file: open().map_err(|e| StorageError::io("open", &path, e))?,
             path,
             is_unsynced: false,
         })
@@ -66,5 +76,24 @@ impl SyncedMark {
             synced.map_err(|e| StorageError::io("sync", &self.path, e))?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_file_has_its_space_and_an_old_one_keeps_its_record() {
+        let dir = tempfile::tempdir().unwrap();
+        SyncedMark::open(dir.path()).unwrap();
+        assert_eq!(fs::read(path(dir.path())).unwrap().len(), LEN);
+        assert_eq!(read(dir.path()), 0);
+
+        let batch = 7_u64.to_le_bytes();
+        let record = [&batch[..], &crc32c::crc32c(&batch).to_le_bytes()].concat();
+        fs::write(path(dir.path()), record).unwrap();
+        SyncedMark::open(dir.path()).unwrap();
+        assert_eq!(read(dir.path()), 7);
     }
 }

@@ -110,6 +110,8 @@ impl Writer {
             clear(&*disk, &file, end.offset, len)
                 .map_err(|e| StorageError::io("clear the end of", &path, e))?;
         }
+        // Before the next segment, which can fill the disk for a moment.
+        let synced = SyncedMark::open(dir)?;
         let mut preparer = Preparer::start(dir.to_owned(), Arc::clone(&disk), segment_len);
         match end.prepared.first() {
             Some(&next) => preparer.ready = Some(segment::open(&segment::path(dir, next))?),
@@ -129,7 +131,7 @@ impl Writer {
             spares,
             preparer,
             batch: end.batch,
-            synced: SyncedMark::open(dir)?,
+            synced,
             records,
             buffer: Vec::new(),
             cleaning: None,
