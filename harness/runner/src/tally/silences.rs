@@ -3,7 +3,7 @@
 //!
 //! The memory grows with the number of these periods, and not with that of the operations.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::ops::Range;
 
 use super::measurement::{Access, Measurement, is_our_error};
@@ -19,6 +19,7 @@ const IDLE_NS: u64 = 5_000_000_000;
 const LONG_NS: u64 = 1_000_000_000;
 const KEPT_MAX: usize = 10_000;
 const KEYS_MAX: usize = 1_000;
+const INTERVALS_MAX: usize = 1_000;
 const ERRORS_MAX: usize = 8;
 
 /// A key that is seldom written can fail a few times in a row by chance.
@@ -110,7 +111,11 @@ impl Silence {
 pub(crate) struct Series {
     last_answer_ns: u64,
     current: Option<Silence>,
+    /// In order of time.
     ended: Vec<Silence>,
+    /// The latest times between two answers that are long enough for a silence. Whether a client has waited in one is
+    /// only known when its operation ends.
+    intervals: VecDeque<Range<u64>>,
 }
 
 impl Series {
@@ -119,7 +124,42 @@ impl Series {
         op.invoked_ns.max(self.last_answer_ns).min(time_ns)..time_ns
     }
 
+    /// Adds the parts of an operation that came before the last answer. A quick operation can end a silence while those
+    /// that have waited through it are still open.
+    fn add_earlier_waits(&mut self, op: &Measurement) {
+        let first = self.intervals.partition_point(|it| it.end <= op.invoked_ns);
+        let least_ns = self.least_ns();
+        for interval in self.intervals.range(first..) {
+            let during = op.invoked_ns.max(interval.start)..interval.end;
+            let index = self
+                .ended
+                .partition_point(|it| it.period.end <= interval.start);
+            match self.ended.get_mut(index) {
+                Some(silence) if silence.period.start < interval.end => {
+                    silence.add_wait(op.node, during);
+                }
+                _ if during.end - during.start >= least_ns => {
+                    let mut silence = Silence::new(during.start);
+                    silence.add_wait(op.node, during);
+                    silence.is_open = false;
+                    self.ended.insert(index, silence);
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// The length from which a silence is kept.
+    fn least_ns(&self) -> u64 {
+        if self.ended.len() < KEPT_MAX {
+            SILENCE_NS_MIN
+        } else {
+            LONG_NS
+        }
+    }
+
     fn fail(&mut self, time_ns: u64, op: &Measurement, error: &str) {
+        self.add_earlier_waits(op);
         let during = self.unanswered(op, time_ns);
         let current = self
             .current
@@ -128,7 +168,14 @@ impl Series {
     }
 
     fn answer(&mut self, time_ns: u64, op: &Measurement) {
+        self.add_earlier_waits(op);
         let during = self.unanswered(op, time_ns);
+        if time_ns >= self.last_answer_ns + SILENCE_NS_MIN {
+            if self.intervals.len() == INTERVALS_MAX {
+                self.intervals.pop_front();
+            }
+            self.intervals.push_back(self.last_answer_ns..time_ns);
+        }
         self.last_answer_ns = self.last_answer_ns.max(time_ns);
         let is_slow = during.end - during.start >= SILENCE_NS_MIN;
         let Some(mut silence) = self
@@ -140,13 +187,9 @@ impl Series {
         };
         silence.add_wait(op.node, during);
         silence.is_open = false;
-        let least_ns = if self.ended.len() < KEPT_MAX {
-            SILENCE_NS_MIN
-        } else {
-            LONG_NS
-        };
-        self.ended
-            .extend((silence.length_ns() >= least_ns).then_some(silence));
+        if silence.length_ns() >= self.least_ns() {
+            self.ended.push(silence);
+        }
     }
 
     /// True if none has succeeded since a time, and the latest has ended after `asked_ns`.
@@ -359,13 +402,15 @@ impl Silences {
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use rand::{RngExt, SeedableRng};
+
     use super::*;
 
     pub(crate) const SECOND: u64 = 1_000_000_000;
 
     /// Each node has a text with a character for each second, in which it gets five operations. `+` are writes of the
     /// key `a` that succeed, `-` fail, `u` do not meet their condition, `r` are reads, and `x` reads that fail. In `b`, the writes of the
-    /// key `b` fail, and those of `a` succeed.
+    /// key `b` fail, and those of `a` succeed. `w` are writes that succeed after they have waited since the second 2.
     pub(crate) fn silences(nodes: &[&str]) -> Silences {
         silences_of(nodes, false)
     }
@@ -379,6 +424,10 @@ pub(crate) mod tests {
                 let mut count = |key, access, outcome, is_unmet| {
                     let op = Measurement {
                         is_unmet,
+                        invoked_ns: match text.as_bytes()[tick / 5] {
+                            b'w' => 2 * SECOND,
+                            _ => time_ns,
+                        },
                         group: is_grouped.then_some(usize::from(key == "b")),
                         ..Measurement::example(access, outcome, node, time_ns)
                     };
@@ -390,7 +439,7 @@ pub(crate) mod tests {
                     );
                 };
                 match text.as_bytes()[tick / 5] {
-                    b'+' => count("a", Access::Write, Outcome::Ok, false),
+                    b'+' | b'w' => count("a", Access::Write, Outcome::Ok, false),
                     b'-' => count("a", Access::Write, Outcome::Info, false),
                     b'u' => count("a", Access::Conditional, Outcome::Fail, true),
                     b'r' => count("a", Access::Read, Outcome::Ok, false),
@@ -422,6 +471,39 @@ pub(crate) mod tests {
         assert_eq!(resumed(&silences(&["+--"]), 1..1), None);
         assert_eq!(resumed(&silences(&["+bb"]), 1..1), Some(0.0));
         assert_eq!(resumed(&silences_of(&["+bb"], true), 1..1), None);
+    }
+
+    #[test]
+    fn a_silence_lasts_from_the_first_wait_after_an_answer_until_the_next_answer() {
+        for seed in 0..500 {
+            let mut random = rand::rngs::StdRng::seed_from_u64(seed);
+            let (mut series, mut ops, mut time_ns) = (Series::default(), Vec::new(), 0);
+            for number in 0..40 {
+                time_ns += random.random_range(1..3 * SILENCE_NS_MIN);
+                let wait_ns_max = [1, 1, 1, 20][random.random_range(0..4)] * SILENCE_NS_MIN;
+                let invoked_ns = time_ns.saturating_sub(random.random_range(0..wait_ns_max));
+                let op = Measurement::example(Access::Write, Outcome::Ok, number % 3, invoked_ns);
+                let is_answer = number == 39 || random.random_bool(0.7);
+                if is_answer {
+                    series.answer(time_ns, &op);
+                } else {
+                    series.fail(time_ns, &op, "timeout");
+                }
+                ops.push((invoked_ns..time_ns, is_answer));
+            }
+            let mut expected = Vec::new();
+            let mut previous_ns = 0;
+            for (answer, _) in ops.iter().filter(|it| it.1) {
+                let waits = ops.iter().filter(|it| it.0.end > previous_ns);
+                let start_ns = waits.map(|it| it.0.start).min().unwrap().max(previous_ns);
+                if answer.end - start_ns >= SILENCE_NS_MIN {
+                    expected.push(start_ns..answer.end);
+                }
+                previous_ns = answer.end;
+            }
+            let found: Vec<_> = series.all().map(|it| it.period.clone()).collect();
+            assert_eq!(found, expected, "seed {seed}");
+        }
     }
 
     #[test]

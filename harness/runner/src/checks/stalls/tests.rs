@@ -72,6 +72,14 @@ fn verdict_of(stalls: &[Stall]) -> Verdict {
 const FAILING: &str = "++--------------++";
 
 #[test]
+fn writes_that_hang_prove_a_stall_even_if_a_later_one_is_answered_first() {
+    let verdict = |clients| verdict_of(&stalls_of([clients; 3], &[], &Vec::new(), true));
+    assert_eq!(verdict("++              +w"), Verdict::Invalid);
+    assert_eq!(verdict("++              ++"), Verdict::Valid);
+    assert_eq!(verdict("+++++++++++++++++w"), Verdict::Valid);
+}
+
+#[test]
 fn a_silence_is_a_stall_only_if_a_majority_could_serve() {
     let isolated = [("n1", "n2"), ("n1", "n3")];
     let all_apart = [("n1", "n2"), ("n1", "n3"), ("n3", "n2")];
