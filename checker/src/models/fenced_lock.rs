@@ -3,11 +3,11 @@
 //! A client holds the lock *for certain* from the end of its `acquire` to the beginning of its
 //! `release`, even if that fails. It holds a lease no longer than its time to live after
 //! the beginning of the `acquire`, or of the last `renew`, which may also shorten it. Two clients that hold a
-//! lock for certain at the same time break mutual exclusion. An `acquire` of unknown outcome is
-//! ignored, because its token is unknown.
+//! lock for certain at the same time break mutual exclusion. An `acquire` of unknown outcome holds
+//! nothing, because its token is unknown, but it may have renewed a lease of its client.
 //!
 //! Tokens must grow from one holder to the next in real time, and no two holders may have the same
-//! token. A client that acquires a lock again, without an acknowledged `release`, may get its token
+//! token. A client that acquires a lock again, before a `release` is acknowledged, may get its token
 //! again. A token cannot be renewed once it has been released, or once a greater one has been given
 //! out. After the protected resource has accepted a token it must refuse older ones.
 
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use super::{Finding, Model, Operation};
 use crate::history::entry::Entry;
-use crate::history::{Call, History, Row, TimeUnit, ValueId, clock};
+use crate::history::{Call, History, Outcome, Row, TimeUnit, ValueId, clock};
 use crate::model::operation::{Format, Refusal};
 use crate::model::options::Options;
 use crate::one_pass::{Tally, after_greatest, check_keys};
@@ -150,18 +150,64 @@ struct Hold<'a> {
     acquire: Entry<'a>,
     /// The renewals that may have happened.
     renewals: Vec<Entry<'a>>,
-    /// The row at which its `release` began.
+    /// The releases, whatever their outcome.
+    releases: Vec<Entry<'a>>,
+    /// The row at which its `release`, or a repeated `acquire`, began.
     released: u32,
-    /// The `release` that was acknowledged first.
-    release: Option<Entry<'a>>,
     /// The time at which the lease may have ended.
     until_ns: u64,
+}
+
+impl<'a> Hold<'a> {
+    /// `requests` on the token began before `acquire`. Those that may take effect after it count.
+    fn new(token: i64, acquire: Entry<'a>, requests: Vec<Entry<'a>>) -> Hold<'a> {
+        let mut hold = Hold {
+            token,
+            acquire,
+            renewals: Vec::new(),
+            releases: Vec::new(),
+            released: Call::OPEN,
+            until_ns: 0,
+        };
+        for request in requests {
+            let has_ended = request.outcome != Outcome::Info
+                && request.completed < Some(acquire.invoked as usize);
+            if !has_ended {
+                hold.add(request);
+            }
+        }
+        hold
+    }
+
+    fn add(&mut self, request: Entry<'a>) {
+        if request.f == "release" {
+            self.released = self.released.min(request.invoked);
+            self.releases.push(request);
+        } else if request.may_have_happened() {
+            self.renewals.push(request);
+        }
+    }
+
+    /// The `release` that was acknowledged first.
+    fn release(&self) -> Option<Entry<'a>> {
+        let acknowledged = self.releases.iter().copied().filter(Entry::is_ok);
+        acknowledged.min_by_key(|it| it.ended)
+    }
+
+    /// The acknowledged renewals that began after the `acquire` did.
+    fn later_renewals(&self) -> impl DoubleEndedIterator<Item = &Entry<'a>> {
+        let is_later = |it: &&Entry| it.is_ok() && it.invoked > self.acquire.invoked;
+        self.renewals.iter().filter(is_later)
+    }
 }
 
 /// Checks all rules that do not depend on times. Returns the spans in which the lock was held.
 fn check_tokens<'a>(tally: &mut Tally, entries: &[Entry<'a>]) -> Vec<Hold<'a>> {
     let mut holds: Vec<Hold> = Vec::new();
     let mut by_token: HashMap<i64, usize> = HashMap::new();
+    let mut by_process: HashMap<u32, usize> = HashMap::new();
+    // With a coarse clock, a request can seem to begin before the `acquire` that gave out its token.
+    let mut early: HashMap<i64, Vec<Entry>> = HashMap::new();
     // The invocations that gave a holder its own token again.
     let mut repeats: HashSet<u32> = HashSet::new();
     for entry in entries {
@@ -170,41 +216,36 @@ fn check_tokens<'a>(tally: &mut Tally, entries: &[Entry<'a>]) -> Vec<Hold<'a>> {
                 let Some(token) = token(tally, entry.answer) else {
                     continue;
                 };
-                let mut renewals = Vec::new();
+                let mut requests = early.remove(&token).unwrap_or_default();
+                by_process.insert(entry.process, holds.len());
                 if let Some(earlier) = by_token.insert(token, holds.len()) {
                     let earlier = &mut holds[earlier];
-                    if earlier.acquire.process == entry.process && earlier.release.is_none() {
+                    let release = earlier.release().filter(|it| it.ended < entry.invoked);
+                    let is_holder = earlier.acquire.process == entry.process;
+                    if is_holder && release.is_none() {
                         earlier.released = earlier.released.min(entry.invoked);
                         repeats.insert(entry.invoked);
-                        renewals.extend(earlier.renewals.iter().filter(|it| !it.is_ok()));
+                        requests.extend(earlier.renewals.iter().chain(&earlier.releases));
                     } else {
                         let mut calls = vec![earlier.acquire, *entry];
-                        calls.extend(earlier.release.filter(|it| it.process == entry.process));
+                        calls.extend(release.filter(|_| is_holder));
                         tally.found("token-twice", &calls, || json!({"token": token}));
                     }
                 }
-                holds.push(Hold {
-                    token,
-                    acquire: *entry,
-                    renewals,
-                    released: Call::OPEN,
-                    release: None,
-                    until_ns: 0,
-                });
+                holds.push(Hold::new(token, *entry, requests));
             }
-            "renew" if entry.may_have_happened() => {
-                let hold = token(tally, entry.argument).and_then(|token| by_token.get(&token));
-                if let Some(&hold) = hold {
-                    holds[hold].renewals.push(*entry);
+            "acquire" => {
+                if let Some(&hold) = by_process.get(&entry.process) {
+                    holds[hold].add(*entry);
                 }
             }
-            "release" => {
-                let hold = token(tally, entry.argument).and_then(|token| by_token.get(&token));
-                if let Some(&hold) = hold {
-                    let hold = &mut holds[hold];
-                    hold.released = hold.released.min(entry.invoked);
-                    let releases = hold.release.into_iter().chain([*entry]);
-                    hold.release = releases.filter(Entry::is_ok).min_by_key(|it| it.ended);
+            "renew" | "release" => {
+                let Some(token) = token(tally, entry.argument) else {
+                    continue;
+                };
+                match by_token.get(&token) {
+                    Some(&hold) => holds[hold].add(*entry),
+                    None => early.entry(token).or_default().push(*entry),
                 }
             }
             _ => {}
@@ -242,9 +283,9 @@ fn lease_end(tally: &Tally, entry: &Entry, acquire: &Entry) -> u64 {
 /// The lease was alive when the last acknowledged request began. That request decides its end, or any
 /// other that may have taken effect after it.
 fn earliest_end(tally: &Tally, hold: &Hold) -> u64 {
-    let last = hold.renewals.iter().rfind(|it| it.is_ok());
-    let last = last.unwrap_or(&hold.acquire);
-    let rivals = hold.renewals.iter().filter(|it| it.ended > last.invoked);
+    let last = hold.later_renewals().next_back().unwrap_or(&hold.acquire);
+    let requests = hold.renewals.iter().chain([&hold.acquire]);
+    let rivals = requests.filter(|it| it.ended > last.invoked);
     let end = |it: &Entry| {
         let invoked = it.invoked.max(last.invoked);
         lease_end(tally, &Entry { invoked, ..*it }, &hold.acquire)
@@ -258,8 +299,9 @@ fn check_renewals(tally: &mut Tally, holds: &[Hold]) {
     for hold in holds {
         let token = hold.token;
         uses.push((token, hold.acquire));
-        for &renewal in hold.renewals.iter().filter(|it| it.is_ok()) {
-            match hold.release.filter(|it| it.ended < renewal.invoked) {
+        let release = hold.release();
+        for &renewal in hold.later_renewals() {
+            match release.filter(|it| it.ended < renewal.invoked) {
                 None => uses.push((token, renewal)),
                 Some(release) => {
                     let details = || json!({"token": token, "why": "its release"});
@@ -285,9 +327,10 @@ fn check_exclusion(tally: &mut Tally, mut holds: Vec<Hold>) {
         let began = hold.acquire.ended;
         let began_ns = tally.time_ns(began);
         holding.retain(|other| other.released > began && other.until_ns > began_ns);
-        // A response may arrive after its lease has expired. Then only an earlier holder conflicts.
-        let is_expired = hold.until_ns <= began_ns;
-        let conflicts = |other: &&Hold| !is_expired || other.acquire.ended < hold.acquire.invoked;
+        // A response may arrive after its lease has expired, or after its release has begun. Then
+        // only an earlier holder conflicts.
+        let is_over = hold.until_ns <= began_ns || hold.released <= began;
+        let conflicts = |other: &&Hold| !is_over || other.acquire.ended < hold.acquire.invoked;
         if let Some(other) = holding.iter().find(conflicts) {
             let mut proof = vec![other.acquire, hold.acquire];
             let renewal = last_renewal(tally, other, began);

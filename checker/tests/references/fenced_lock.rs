@@ -19,6 +19,10 @@ struct Server {
     last_token: u64,
     /// The token that holds the lock, and the millisecond at which it expires.
     lease: Option<(u64, usize)>,
+    /// The process that got the last token.
+    owner: u32,
+    /// True if the holder may acquire the lock again, which renews it.
+    is_reentrant: bool,
     fence: u64,
     /// The probability that it skips a check.
     carelessness: f64,
@@ -38,9 +42,11 @@ impl Server {
         self.lease = self.lease.filter(|it| it.1 > now);
         let own = token(&call.argument);
         let is_holder = self.lease.is_some_and(|it| it.0 == own);
+        let is_repeat = self.is_reentrant && self.lease.is_some() && self.owner == call.process;
         match call.f {
-            "acquire" if self.lease.is_none() || is_careless => {
-                self.last_token += 1;
+            "acquire" if self.lease.is_none() || is_repeat || is_careless => {
+                self.last_token += u64::from(!is_repeat);
+                self.owner = call.process;
                 self.lease = Some((self.last_token, now + ttl(call)));
                 call.answer = json!({"token": self.last_token});
             }
@@ -101,9 +107,15 @@ fn violations(calls: &[Call]) -> BTreeSet<&'static str> {
     let mut add = |name, is_found: bool| *found.entry(name).or_default() |= is_found;
     let expiry = |acquire: &Call| {
         let is_own = |it: &&Call| token(&it.argument) == token(&acquire.answer);
+        let is_repeat = |it: &&Call| {
+            let before = done("acquire")
+                .filter(|other| other.process == it.process && other.invoked < it.invoked);
+            !it.is_ok() && before.map(|it| it.invoked).max() == Some(acquire.invoked)
+        };
         let renewals = all("renew")
-            .filter(|it| it.may_have_happened())
-            .filter(is_own);
+            .filter(is_own)
+            .chain(all("acquire").filter(is_repeat))
+            .filter(|it| it.may_have_happened());
         earliest_expiry(acquire.invoked, ttl(acquire), &renewals.collect::<Vec<_>>())
     };
     for first in done("acquire") {
@@ -174,6 +186,31 @@ fn the_model_agrees_with_its_definition_and_accepts_a_correct_server() {
         counts.len() == 3 && counts.values().all(|it| *it > rounds / 500),
         "{counts:?}"
     );
+}
+
+#[test]
+fn a_correct_server_may_give_a_holder_its_token_again() {
+    let (seed, rounds) = (seed(), rounds(10_000));
+    let mut with_repeats = 0;
+    for round in 0..rounds {
+        let mut rng = ChaCha8Rng::seed_from_u64(seed.wrapping_add(round));
+        let calls = Server {
+            is_reentrant: true,
+            ..Server::default()
+        }
+        .calls(12, &mut rng);
+        let report = check(&history(&calls), &Options::new(fenced_lock::MODEL));
+        assert!(
+            report.anomalies.is_empty(),
+            "round {round}: {:?}\n{}",
+            report.reason,
+            show(&calls)
+        );
+        let grants = calls.iter().filter(|it| it.f == "acquire" && it.is_ok());
+        let tokens: BTreeSet<u64> = grants.clone().map(|it| token(&it.answer)).collect();
+        with_repeats += u64::from(tokens.len() < grants.count());
+    }
+    assert!(with_repeats > rounds / 10, "{with_repeats}");
 }
 
 #[test]
