@@ -34,6 +34,24 @@ fn text_formats_keep_unknown_fields() {
 }
 
 #[test]
+fn an_unknown_field_is_written_in_edn_and_not_in_json() {
+    for (json, edn) in [
+        (r#"[{"a":1}]"#, r#"[{"a" 1}]"#),
+        (r#"[{"a":[1]}]"#, r#"[{"a" [1]}]"#),
+        ("[null]", "[nil]"),
+    ] {
+        let original = read_text(&format!(
+            r#"{{"client":0,"op":"write","value":1,"start":1,"end":2,"trace":{json}}}"#
+        ));
+        let mut text = Vec::new();
+        write(&original, &mut text, Format::Edn).unwrap();
+        let text = String::from_utf8(text).unwrap();
+        assert!(text.contains(&format!(":trace {edn}")), "{text}");
+        assert!(read_text(&text).ignored_fields().eq(["trace"]), "{text}");
+    }
+}
+
+#[test]
 fn blocks_have_no_verdict_without_a_field_that_may_be_the_key() {
     use Verdict::{Invalid, Unknown, Valid};
     // The last read is of the first write's object.

@@ -375,7 +375,8 @@ pub(crate) fn write(history: &History, mut output: impl Write) -> std::io::Resul
         for (name, value) in history.ignored_fields_of(row) {
             output.write_all(b", ")?;
             write_name(name, &mut output)?;
-            write!(output, " {value}")?;
+            output.write_all(b" ")?;
+            write_value(&value, &mut output)?;
         }
         output.write_all(b"}\n")?;
     }
