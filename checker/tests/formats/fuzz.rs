@@ -292,7 +292,8 @@ fn lines_are_read_as_serde_reads_them(bytes: &[u8]) {
             // Fields may have more notations than those of an `Op`, the same as in an array.
             (Ok(read), Err(_)) => {
                 let array = crate::read_as(Format::Json, &[b"[", line, b"]"].concat(), false);
-                assert_eq!(ops(&read).last(), ops(&array.unwrap()).last());
+                let line = line.escape_ascii();
+                assert_eq!(ops(&read).last(), ops(&array.unwrap()).last(), "{line}");
             }
             (Err(error), Ok(_)) => assert!(error.to_string().contains("64 bits"), "{error}"),
             (Err(_), Err(_)) => {}

@@ -55,6 +55,17 @@ fn json_ops_may_be_in_an_array_or_span_lines() {
 }
 
 #[test]
+fn only_a_header_is_left_out_of_an_array() {
+    let op = r#"{"ordeal": "history", "process": 0, "type": "invoke", "f": "read"}"#;
+    for version in ["", r#", "version": 1"#] {
+        let text = format!(r#"[{{"ordeal": "history"{version}}}, {op}]"#);
+        assert_eq!(read_text(&text).len(), 1, "{text}");
+    }
+    let later = format!(r#"[{{"ordeal": "history", "version": 2}}, {op}]"#);
+    assert_refused(&later, "a history of version 1");
+}
+
+#[test]
 fn errors_use_the_notation_of_the_format() {
     let json = r#"[{"process": -1, "type": "invoke", "f": "read"}]"#;
     assert_refused(json, r#"expected "process" with a number"#);

@@ -4,10 +4,11 @@
 //! The project's own format is [`jsonl`](super::jsonl), with one object per line, which is read
 //! without holding the whole text.
 
+use serde::Deserialize;
 use serde_json::{Deserializer, Value};
 
 use super::fields::{Lines, Names, Records};
-use super::jsonl::long_integer;
+use super::jsonl::{Header, long_integer};
 use super::{dbcop, etcd};
 use crate::budget::Limits;
 use crate::history::ambiguity::field_lines;
@@ -71,11 +72,9 @@ pub(crate) fn read(
             };
             if !records.are_mapped() && report.takes(&object) {
                 report.add(object).map_err(locate)?;
-            } else if object["ordeal"] != "history" {
+            } else if !read_header(&object, &mut history).map_err(locate)? {
                 let pushed = records.push(&mut history, object, Names::Strings, line);
                 pushed.map_err(locate)?;
-            } else if object["real_time"] == false {
-                history.set_without_real_time();
             }
         }
     }
@@ -88,6 +87,19 @@ pub(crate) fn read(
         return Err(ReadError::at(text, 0, "ops or etcd's requests", "both"));
     }
     report.into_history().map_err(|error| error.at(text, 0))
+}
+
+/// True if the object is Ordeal's header. One that has no other fields may leave out its version.
+fn read_header(object: &Value, history: &mut History) -> Result<bool, Unexpected> {
+    if object["ordeal"] != "history" {
+        return Ok(false);
+    }
+    let mut header = object.clone();
+    let mut fields = object.as_object().into_iter().flatten();
+    if fields.all(|(name, _)| name == "ordeal" || name == "real_time") {
+        header["version"] = 1.into();
+    }
+    Header::deserialize(header).map_or(Ok(false), |header| header.apply(history))
 }
 
 /// Takes the initial value from the fields beside the list of operations, and lists the others as ignored.

@@ -123,12 +123,10 @@ impl Reader {
             return Ok(());
         }
         if self.line == 1
-            && let Some(header) = Header::read(body)?
+            && let Ok(header) = serde_json::from_slice::<Header>(body)
+            && header.apply(history).map_err(|it| it.on_line(1, 1))?
         {
             self.is_own = true;
-            if header.real_time == Some(false) {
-                history.set_without_real_time();
-            }
             return Ok(());
         }
         if self.ops() == 0 {
@@ -226,7 +224,7 @@ pub(super) fn long_integer(text: &[u8]) -> Option<usize> {
 }
 
 #[derive(Deserialize)]
-struct Header {
+pub(super) struct Header {
     ordeal: String,
     version: u64,
     real_time: Option<bool>,
@@ -235,17 +233,19 @@ struct Header {
 }
 
 impl Header {
-    /// The header in a line. None if the line is something else.
-    fn read(line: &[u8]) -> Result<Option<Header>, ReadError> {
-        let header = serde_json::from_slice::<Header>(line);
-        let Some(header) = header.ok().filter(|it| it.process.is_none()) else {
-            return Ok(None);
-        };
-        if header.ordeal == "history" && header.version == 1 {
-            return Ok(Some(header));
+    /// Records what the header states. False if it is an op instead.
+    pub(super) fn apply(self, history: &mut History) -> Result<bool, Unexpected> {
+        if self.process.is_some() {
+            return Ok(false);
         }
-        let found = format!("{} of version {}", header.ordeal, header.version);
-        Err(Unexpected::new("a history of version 1", found).on_line(1, 1))
+        if self.ordeal != "history" || self.version != 1 {
+            let found = format!("{} of version {}", self.ordeal, self.version);
+            return Err(Unexpected::new("a history of version 1", found));
+        }
+        if self.real_time == Some(false) {
+            history.set_without_real_time();
+        }
+        Ok(true)
     }
 }
 
