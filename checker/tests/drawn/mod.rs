@@ -25,7 +25,7 @@ pub(crate) fn histories() -> u64 {
 }
 
 /// Seeds whose histories are rare, and have shown bugs.
-const RARE: [u64; 4] = [477, 761, 873, 1131];
+const RARE: [u64; 5] = [477, 761, 873, 1131, 14_402_247_572_497_564_804];
 
 /// Runs a property on each history of each model, and reports the first failure of each model.
 fn for_all(mut property: impl FnMut(Model, &[Call], &mut ChaCha8Rng) -> Result<(), String> + Send) {

@@ -312,7 +312,9 @@ impl Minimizer<'_> {
     }
 
     fn search(&self, txns: &[CoreTxn]) -> Result<SearchResult, Exhausted> {
-        let part = self.table_of(txns, self.budget)?;
+        let mut part = self.table_of(txns, self.budget)?;
+        // The solver may serve a read with another write of its value, so the replay must allow that.
+        part.is_of_objects = self.table.is_of_objects;
         let writers = Writers::new(&part, self.budget)?;
         search(
             &part,
