@@ -140,11 +140,17 @@ fn a_colleague_gets_the_program_parameters_certificates_and_token_from_the_hosts
     other("members set n1 n2 n3").exits(0);
     assert!(std::fs::read(hosts.path("n3", "/var/lib/ordeal/bin/special")).unwrap() == program);
     other("cluster backup b.tgz").exits(0);
-    wait_until("the served certificates have been checked", || {
-        let health = other("cluster health").exits(0).stdout;
-        println!("{health}");
-        !health.contains("served")
-    });
+    // A handshake can time out on a busy machine.
+    let health = |code| {
+        let mut text = String::new();
+        wait_until("the served certificates have been checked", || {
+            text = other("cluster health").exits(code).stdout;
+            println!("{text}");
+            !text.contains("served")
+        });
+        text
+    };
+    health(0);
     let for_files = |script| {
         let each = "cd /var/lib/ordeal; for it in tls/node.pem bin/special";
         hosts
@@ -153,7 +159,7 @@ fn a_colleague_gets_the_program_parameters_certificates_and_token_from_the_hosts
     };
     for_files("cp -p $it $it.kept; rm $it; cp tls/authority.pem $it");
     assert_contains(
-        &other("cluster health").exits(1).stdout,
+        &health(1),
         &[
             "is not the one that it serves",
             "n3 differs from the record",
