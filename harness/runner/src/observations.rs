@@ -5,7 +5,6 @@ use std::time::Instant;
 use anyhow::Result;
 use ordeal_checker::Verdict;
 use ordeal_playbook::Expect;
-use ordeal_store::record::Membership;
 use ordeal_store::verdict::{FaultRecord, Gap, GaugeSeries, Property, Resumed, Stall, excuses};
 use ordeal_system::Layout;
 
@@ -30,7 +29,6 @@ pub(super) struct Observations {
     /// The nodes that the system does not count as members at the end.
     pub(super) departed: Vec<String>,
     pub(super) gauges: GaugeSeries,
-    pub(super) members: Vec<Membership>,
     /// The groups from each time on.
     pub(super) layouts: Vec<(u64, Layout)>,
     pub(super) contacts: Contacts,
@@ -91,7 +89,7 @@ impl Observations {
             system: &plan.system,
             faults: &self.faults,
             exits: &self.crashes.exits,
-            members: &self.members,
+            members: &counts.members,
             layouts: &self.layouts,
             groups: &counts.groups,
             contacts: &self.contacts,

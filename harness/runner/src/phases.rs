@@ -8,7 +8,7 @@ use ordeal_checker::history::segments;
 use ordeal_control::operator_log::RunRegistration;
 use ordeal_playbook::{Cue, Time};
 use ordeal_store::record::{Phases, RunRecord};
-use ordeal_store::verdict::{DaemonExit, FaultRecord, Outcomes, Property};
+use ordeal_store::verdict::{DaemonExit, FaultRecord, Gap, Outcomes, Property};
 use ordeal_system::{Configuration, Node};
 
 use super::checks::crashes::{self, LogSearch};
@@ -476,7 +476,7 @@ struct Watchers {
     exits: Monitor<Vec<DaemonExit>>,
     searches: Monitor<Vec<LogSearch>>,
     actions: Monitor<Vec<FaultRecord>>,
-    membership_log: Monitor<membership_log::Polled>,
+    membership_log: Monitor<Option<Gap>>,
     syncing: Monitor<()>,
 }
 
@@ -508,21 +508,20 @@ impl Watchers {
             );
         }
         let (watched, log) = (|| Arc::clone(&deployed.deployment), || Arc::clone(recorder));
-        let (faults, awaited) = (
-            plan.loaded.playbook.faults.0.clone(),
-            Arc::clone(&deployed.awaited),
-        );
+        let faults = plan.loaded.playbook.faults.0.clone();
+        let (awaited, tally) = (Arc::clone(&deployed.awaited), Arc::clone(&deployed.tally));
         Ok(Watchers {
             _live_checks: live_checks,
             invariants: invariants::start(plan, &deployed.probes, recorder, ending).await?,
             exits: Monitor::start(|stop| {
                 crashes::watch_exits(watched(), log(), stop, move |exit| {
                     awaited.notice(exit);
+                    tally.add_exit(exit.clone());
                 })
             }),
             searches: Monitor::start(|stop| crashes::watch_logs(watched(), log(), faults, stop)),
             actions: Monitor::start(|stop| operator_actions::record(registration, log(), stop)),
-            membership_log: membership_log::start(context, &deployed.probes, recorder)?,
+            membership_log: membership_log::start(context, deployed, recorder)?,
             syncing: Monitor::until_stopped(sync(Arc::clone(recording), ending.clone())),
         })
     }
@@ -534,9 +533,7 @@ impl Watchers {
         if let Some(invariants) = self.invariants {
             seen.invariants = Some(invariants.finish().await?);
         }
-        let polled = self.membership_log.finish().await?;
-        seen.members = polled.members;
-        seen.gaps.extend(polled.gap);
+        seen.gaps.extend(self.membership_log.finish().await?);
         self.syncing.finish().await
     }
 }

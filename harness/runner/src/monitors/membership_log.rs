@@ -1,4 +1,4 @@
-//! Writes each change of the cluster's configuration to `members.jsonl`.
+//! Writes each change of the cluster's configuration to `members.jsonl`, and to the tally.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -8,30 +8,24 @@ use std::time::Duration;
 
 use ordeal_store::record::Membership;
 use ordeal_store::verdict::Gap;
-use ordeal_system::{Members, Probes};
+use ordeal_system::Members;
 
 use super::lifecycle::{Monitor, stopped};
-use crate::RunContext;
 use crate::recorder::Recorder;
+use crate::tally::Tally;
+use crate::{Deployed, RunContext};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Even if the plan changes no members, an operator can.
 const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-#[derive(Default)]
-pub(crate) struct Polled {
-    pub(crate) members: Vec<Membership>,
-    /// Set if the polling has ended early.
-    pub(crate) gap: Option<Gap>,
-}
-
-/// Polls the nodes. Does nothing for a system without `members`.
+/// Polls the nodes, and ends with a gap if it had to stop early. Does nothing for a system without `members`.
 pub(crate) fn start(
     context: &RunContext<'_>,
-    probes: &Arc<Probes>,
+    deployed: &Deployed,
     recorder: &Arc<Recorder>,
-) -> anyhow::Result<Monitor<Polled>> {
-    let plan = context.plan;
+) -> anyhow::Result<Monitor<Option<Gap>>> {
+    let (plan, probes, tally) = (context.plan, &deployed.probes, Arc::clone(&deployed.tally));
     let members = Members::new(Arc::clone(&plan.system), Arc::clone(probes), None);
     let interval = if plan.members_change() && !plan.is_frugal {
         POLL_INTERVAL
@@ -42,16 +36,13 @@ pub(crate) fn start(
     let members = members.map_err(anyhow::Error::msg)?;
     let needed_by = crate::gaps::promise_of(plan);
     Ok(Monitor::start(|stop| async move {
-        let mut seen = Polled::default();
-        if let Some(members) = members {
-            tokio::select! {
-                Err(error) = poll(&members, interval, &recorder, &file, &mut seen.members) => {
-                    seen.gap = Some(crate::gaps::of_file("members.jsonl", &error).needed_by(needed_by));
-                }
-                () = stopped(stop) => {}
+        let members = members?;
+        tokio::select! {
+            Err(error) = poll(&members, interval, &recorder, &file, &tally) => {
+                Some(crate::gaps::of_file("members.jsonl", &error).needed_by(needed_by))
             }
+            () = stopped(stop) => None,
         }
-        seen
     }))
 }
 
@@ -60,7 +51,7 @@ async fn poll(
     interval: Duration,
     recorder: &Recorder,
     file: &Path,
-    seen: &mut Vec<Membership>,
+    tally: &Tally,
 ) -> std::io::Result<()> {
     let mut file = File::create(file)?;
     let mut last = Membership::default();
@@ -73,7 +64,7 @@ async fn poll(
                 voters: now.voters,
                 learners: now.learners,
             };
-            seen.push(last.clone());
+            tally.add_members(last.clone());
             writeln!(file, "{}", serde_json::to_string(&last)?)?;
         }
         tokio::time::sleep(interval).await;

@@ -13,7 +13,8 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
-use ordeal_store::verdict::{Figures, Latency, Outcomes};
+use ordeal_store::record::Membership;
+use ordeal_store::verdict::{DaemonExit, Figures, Latency, Outcomes};
 use ordeal_system::{Layout, Outcome, UNREADABLE_VALUE};
 use tokio::sync::mpsc;
 
@@ -65,6 +66,10 @@ pub(crate) struct Counts {
     pub service: Service,
     pub(crate) silences: Silences,
     pub(crate) groups: KeyGroups,
+    /// Each configuration that the nodes have reported, in order.
+    pub(crate) members: Vec<Membership>,
+    /// The daemons that have exited on their own.
+    pub(crate) exits: Vec<DaemonExit>,
     /// The errors with which conditional operations failed at once while the system was healthy, by index
     /// of the workload. Clients have their own words for a condition that does not hold.
     unmet_errors: BTreeMap<usize, Vec<String>>,
@@ -125,6 +130,14 @@ impl Tally {
     /// Counts the further operations for the groups that have their keys now.
     pub(crate) fn set_layout(&self, layout: Layout) {
         self.lock().groups.set_layout(layout);
+    }
+
+    pub(crate) fn add_members(&self, members: Membership) {
+        self.lock().members.push(members);
+    }
+
+    pub(crate) fn add_exit(&self, exit: DaemonExit) {
+        self.lock().exits.push(exit);
     }
 
     pub(crate) fn fault_begins(&self) {

@@ -157,7 +157,7 @@ pub(crate) fn is_under_way(
         (0..system.nodes.len()).collect(),
     );
     let could_serve = |model: &ClusterModel| model.majority(&now, &all).is_some();
-    let model = ClusterModel::new(system, faults, &[], &[]);
+    let model = ClusterModel::new(system, faults, &counts.exits, &counts.members);
     let layouts = [(0, groups.layout.clone())];
     let mut silent = silences.groups.iter().filter(|(_, it)| is_silent(it));
     (is_silent(&silences.cluster) && !definition.is_sharded() && could_serve(&model))

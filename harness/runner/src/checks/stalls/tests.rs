@@ -236,6 +236,35 @@ fn a_fault_is_only_held_while_clients_ask_a_majority_in_vain() {
         let is_held = is_under_way(&plan.system, &faults, &counts, &(6 * SECOND..8 * SECOND));
         assert_eq!(is_held, expected, "{clients} {killed:?}");
     }
+
+    let killed = fault("kill: one", &["n1"], &[]);
+    let is_held = |counts: &Counts, faults: &[FaultRecord]| {
+        is_under_way(&plan.system, faults, counts, &(6 * SECOND..8 * SECOND))
+    };
+    let mut counts = Counts::default();
+    counts.silences = silences(&["++------"; 3]);
+    let mut crashed = counts.clone();
+    crashed.exits.push(DaemonExit {
+        node: "n2".into(),
+        role: None,
+        start: Some(1),
+        time_ns: SECOND,
+        code: 1,
+        log: String::new(),
+        error: None,
+    });
+    assert!(!is_held(&crashed, std::slice::from_ref(&killed)));
+
+    let mut removed = fault("membership: {do: remove, on: n3}", &["n3"], &[]);
+    (removed.start_ns, removed.end_ns) = (0, Some(SECOND));
+    let faults = [removed, killed];
+    assert!(is_held(&counts, &faults));
+    counts.members.push(Membership {
+        time: SECOND,
+        voters: ["n1".into(), "n2".into()].into(),
+        learners: BTreeSet::new(),
+    });
+    assert!(!is_held(&counts, &faults));
 }
 
 #[test]
