@@ -118,6 +118,19 @@ deposed-by-pause:
   ways:
     - - {pause: the-leader, until: {writes: 5}, for: 15s, steps: heal}
 
+# It wakes up, and cannot learn that it has been replaced. What it then answers depends on how it reads, which is often a setting.
+deposed-unaware:
+  parts: [the-leader]
+  each_setting: true
+  needs: *election
+  ways:
+    - - {partition: *leader, until: {writes: 100}, for: 30s}
+      # A leader that wakes in the middle of a write may blame its disk, and resign. So it gets time to finish, and its successor
+      # has the same faults.
+      - {pause: the-leader, at: 150ms, until: {writes: 10}, for: 15s, steps: heal}
+      - {partition: leader, from: recovery, until: {writes: 100}, for: 30s}
+      - {pause: leader, at: 150ms, until: {writes: 10}, for: 15s}
+
 deposed-by-disk:
   parts: [the-leader]
   needs: a leader that stops sending heartbeats while its disk stalls
@@ -136,6 +149,17 @@ election:
   needs: *election
   ways:
     - - {kill: the-leader, until: new-leader, for: 15s, steps: start}
+
+# The new leader gets a change before it has committed an entry of its own term.
+change-after-election:
+  parts: [the-follower]
+  needs: *election
+  ways:
+    - - {kill: the-leader, until: new-leader, for: 15s, steps: start}
+      # Slow enough for the partition to overtake the first entry, and quick enough for an election.
+      - {disk: {on: [the-follower, the-rest], stall-fsync: 150ms}, from: before-previous, for: 5s}
+      - {partition: *follower, from: before-heal, for: 700ms}
+      - {membership: {do: remove, on: the-leader, unsafely: true}, from: before-heal}
 
 transfer:
   parts: [the-follower, the-leader]

@@ -91,6 +91,9 @@ pub struct Scene {
     /// True if a majority stays connected, so that a hunt checks `promises.available_within` in it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keeps_majority: bool,
+    /// True if the first pass has it with each listed value of `promises.settings`. Other scenes meet these later.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub each_setting: bool,
 }
 
 /// The system as a sweep records it.

@@ -220,6 +220,16 @@ fn a_scene_finds_the_bug_that_needs_an_emptied_disk() {
 }
 
 #[test]
+fn a_scene_finds_the_bug_that_needs_another_setting() {
+    find_with_scene("deposed-unaware", "lease-forever");
+}
+
+#[test]
+fn a_scene_finds_the_bug_that_needs_a_change_after_an_election() {
+    find_with_scene("change-after-election", "change-before-commit");
+}
+
+#[test]
 fn no_scene_follows_one_whose_removed_voter_did_not_return() {
     let Some(lab) = Lab::up("no-return", 3) else {
         return;

@@ -19,7 +19,7 @@ impl Scenes {
     /// In the first pass, each scene belongs to one shard, so that only this one has to rehearse it.
     fn pass_of_rehearsal(&self, at: usize) -> Pass {
         let (scene, (shard, shards)) = (at / self.playbooks.drafts.len(), self.shard);
-        if self.all[at].variant == 0 && scene % shards + 1 == shard {
+        if self.all[at].is_early() && scene % shards + 1 == shard {
             Pass::First
         } else {
             Pass::Second

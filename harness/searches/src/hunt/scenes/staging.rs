@@ -110,9 +110,14 @@ impl Staging {
         cost * f64::from(2 + self.failed) / f64::from(self.scene.worth.map_or(1, u8::from))
     }
 
+    /// True if its rehearsal belongs to the first pass.
+    pub(super) fn is_early(&self) -> bool {
+        self.variant == 0 || self.scene.each_setting
+    }
+
     /// Work with a lower cost comes first. Many bugs show in a scene alone, so the first rehearsals come early.
     pub(super) fn cost_of_rehearsal(&self) -> Option<f64> {
-        let own = if self.variant == 0 {
+        let own = if self.is_early() {
             0.5
         } else {
             (1 + 2 * self.variant) as f64

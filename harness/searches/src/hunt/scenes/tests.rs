@@ -131,6 +131,26 @@ fn the_first_pass_has_each_cell_once_and_the_second_has_fewer_strikes_than_all()
 }
 
 #[test]
+fn the_first_pass_has_each_listed_setting_in_the_scenes_that_ask_for_it() {
+    let subject = Subject::find("raft-node", &BTreeMap::new(), 1).unwrap();
+    let (grammar, _) = Grammar::new(&subject).unwrap();
+    let mut own = Scenes::new(&subject, &grammar, &["deposed-unaware", "election"]).unwrap();
+    own.last_pass = Some(Pass::First);
+    exhaust(&mut own, true);
+    assert_eq!(own.effort(Pass::First).left, 0);
+    let reads = |scene: &str| {
+        let all = own.all.iter();
+        let done = all.filter(|it| it.name == scene && it.rehearsal == Rehearsal::Done);
+        json!(Vec::from_iter(done.map(|it| {
+            &own.playbooks.drafts[it.variant].playbook.system.with["reads"]
+        })))
+    };
+    let each = json!(["index", "index", "follower", "lease"]);
+    assert_eq!(reads("deposed-unaware"), each);
+    assert_eq!(reads("election"), json!(["index"]));
+}
+
+#[test]
 fn scenes_leave_a_crash_to_a_sweep_that_can_rebuild_it() {
     use crate::call_coverage::{Cell, Harm};
     let mut own = Scenes {
@@ -215,5 +235,5 @@ fn a_seed_keeps_its_scenes_and_each_shard_its_strikes() {
         }
         lines
     });
-    assert_eq!(digest, "d8a5801ff795e338");
+    assert_eq!(digest, "004910bdd344db0e");
 }
