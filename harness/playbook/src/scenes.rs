@@ -65,7 +65,8 @@ impl Way {
             } else {
                 Cue::Previous
             });
-            entry.when.recast = at == 0;
+            entry.when.recast =
+                at == 0 || (entry.when.recast && entry.when.from == Some(Cue::Recovery));
             entries.push(entry);
         }
         let (anchor, cue) = match &marks[..] {

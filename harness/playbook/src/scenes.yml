@@ -124,12 +124,12 @@ deposed-unaware:
   each_setting: true
   needs: *election
   ways:
-    - - {partition: *leader, until: {writes: 100}, for: 30s}
-      # A leader that wakes in the middle of a write may blame its disk, and resign. So it gets time to finish, and its successor
-      # has the same faults.
-      - {pause: the-leader, at: 150ms, until: {writes: 10}, for: 15s, steps: heal}
-      - {partition: leader, from: recovery, until: {writes: 100}, for: 30s}
-      - {pause: leader, at: 150ms, until: {writes: 10}, for: 15s}
+    # A leader that wakes in the middle of a write may blame its disk, and resign. So it gets time to finish, and its successor
+    # has the same faults.
+    - - &cut {partition: *leader, from: recovery, recast: true, until: {writes: 50}, for: 30s}
+      - {pause: the-leader, at: 150ms, until: {writes: 5}, for: 15s}
+      - *cut
+      - {pause: the-leader, at: 150ms, until: {writes: 5}, for: 15s, steps: heal}
 
 deposed-by-disk:
   parts: [the-leader]

@@ -40,6 +40,13 @@ pub fn beginning(way: &Way, turns: &[FaultRecord]) -> Result<i64, String> {
     .cast_signed())
 }
 
+/// The node that had a part when the steps of a way began.
+pub fn node_of<'a>(part: &'a str, way: &Way, turns: &'a [FaultRecord]) -> &'a str {
+    let mut earlier = turns.iter().take(way.anchor + 1).rev();
+    let nodes = earlier.find_map(|it| it.parts.get(part));
+    nodes.map_or(part, |nodes| &nodes[0])
+}
+
 /// A goal for each scene of the playbook. An experiment has none, because it changes the faults.
 pub fn goals(
     plan: &Plan,
@@ -77,7 +84,7 @@ fn occurred(
     signs.extend(plan.system.definition.promises.situations.clone());
     let sign = signs.get(situation).and_then(|it| Regex::new(it).ok());
     let part = &staged.scene.parts[0];
-    let node = turns[0].parts.get(part).map_or(part, |nodes| &nodes[0]);
+    let node = node_of(part, &staged.way, &turns);
     let lines = log_since(folder, node, began_ns.unsigned_abs());
     if sign.is_some_and(|sign| lines.iter().any(|it| sign.is_match(it))) {
         return Ok(());
@@ -86,4 +93,28 @@ fn occurred(
         "{node} did not log `{situation}`; set the system's parameters so that it happens sooner, \
          or give its log line in `promises.situations`"
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use ordeal_store::verdict::TurnOutcome;
+
+    use super::*;
+
+    #[test]
+    fn the_steps_are_those_of_the_node_that_was_chosen_last() {
+        let plan = Plan::read("standard".as_ref(), &[].into(), Some(1)).unwrap();
+        let all = ordeal_playbook::scenes::all(&plan.system).unwrap();
+        let way = &all["deposed-unaware"].1[0];
+        let mut leaders = ["n1", "n2"].into_iter();
+        let turns = way.entries.iter().map(|entry| {
+            let mut turn = FaultRecord::example("pause: one", &[], 0..1, TurnOutcome::Effective);
+            if entry.when.recast {
+                let leader = leaders.next().unwrap().into();
+                turn.parts.insert("the-leader".into(), vec![leader]);
+            }
+            turn
+        });
+        assert_eq!(node_of("the-leader", way, &Vec::from_iter(turns)), "n2");
+    }
 }

@@ -19,7 +19,7 @@ use anyhow::{Result, bail};
 use ordeal_checker::Verdict;
 use ordeal_playbook::{Until, scenes};
 use ordeal_runner::Plan;
-use ordeal_runner::checks::scenes::beginning;
+use ordeal_runner::checks::scenes::{beginning, node_of};
 use ordeal_store::verdict::{FaultRecord, RECOVERY};
 use ordeal_system::Scene;
 use regex_lite::Regex;
@@ -285,7 +285,7 @@ impl Scenes {
             Vec::new(),
         );
         for (at, part) in own.scene.parts.iter().enumerate() {
-            let node = turns[0].parts.get(part).map_or(part, |nodes| &nodes[0]);
+            let node = node_of(part, &own.ways[0], turns);
             let calls = Calls::of(&timeline, node, &calm_ns, began_ns);
             if let Some(sign) = own
                 .scene

@@ -235,5 +235,5 @@ fn a_seed_keeps_its_scenes_and_each_shard_its_strikes() {
         }
         lines
     });
-    assert_eq!(digest, "004910bdd344db0e");
+    assert_eq!(digest, "062596c452cf83f8");
 }
