@@ -88,8 +88,12 @@ impl Scenes {
         known.retain(|name, _| chosen.is_empty() || chosen.contains(&name.as_str()));
         let playbooks = Playbooks::new(grammar.variants.clone(), &definition.promises)?;
         let mut all = Vec::new();
-        for (name, (scene, candidates)) in known {
+        // Otherwise a majority of the cluster need not be enough. The promise of all runs then applies, which knows each quorum.
+        let majority_serves =
+            !definition.is_sharded() && definition.promises.fails_over != Some(false);
+        for (name, (mut scene, candidates)) in known {
             let is_own = definition.promises.scenes.contains_key(&name);
+            scene.keeps_majority &= is_own || majority_serves;
             let (mut ways, mut obstacle) = (Vec::new(), None);
             for mut way in candidates {
                 playbooks.lengthen(&scene, &mut way);

@@ -167,6 +167,27 @@ fn scenes_leave_a_crash_to_a_sweep_that_can_rebuild_it() {
 }
 
 #[test]
+fn a_scene_demands_no_writes_of_a_system_that_needs_the_lost_node() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("mine.yaml");
+    let text =
+        "{extends: raft-node, name: mine, promises: {fails_over: false, available_within: 10s}}";
+    std::fs::write(&file, text).unwrap();
+    for (system, expected) in [
+        ("raft-node", true),
+        ("valkey-cluster", false),
+        (file.to_str().unwrap(), false),
+    ] {
+        let subject = Subject::find(system, &BTreeMap::new(), 1).unwrap();
+        let (grammar, _) = Grammar::new(&subject).unwrap();
+        let mut own = Scenes::new(&subject, &grammar, &["deposed-by-pause"]).unwrap();
+        let (_, plan) = own.draw().unwrap().unwrap();
+        let promise = plan.loaded.playbook.expect.available;
+        assert_eq!(promise.is_some(), expected, "{system}");
+    }
+}
+
+#[test]
 fn the_node_has_a_way_for_every_scene_but_the_upgrade() {
     let subject = Subject::find("raft-node", &BTreeMap::new(), 1).unwrap();
     let all = Scenes::new(&subject, &Grammar::new(&subject).unwrap().0, &[]).unwrap();
