@@ -115,6 +115,7 @@ mod tests {
             }
             turn
         });
-        assert_eq!(node_of("the-leader", way, &Vec::from_iter(turns)), "n2");
+        let turns: Vec<FaultRecord> = turns.collect();
+        assert_eq!(node_of("the-leader", way, &turns), "n2");
     }
 }

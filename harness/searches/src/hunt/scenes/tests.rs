@@ -141,9 +141,8 @@ fn the_first_pass_has_each_listed_setting_in_the_scenes_that_ask_for_it() {
     let reads = |scene: &str| {
         let all = own.all.iter();
         let done = all.filter(|it| it.name == scene && it.rehearsal == Rehearsal::Done);
-        json!(Vec::from_iter(done.map(|it| {
-            &own.playbooks.drafts[it.variant].playbook.system.with["reads"]
-        })))
+        let values = done.map(|it| &own.playbooks.drafts[it.variant].playbook.system.with["reads"]);
+        json!(values.collect::<Vec<_>>())
     };
     let each = json!(["index", "index", "follower", "lease"]);
     assert_eq!(reads("deposed-unaware"), each);
