@@ -74,7 +74,7 @@ pub fn check(history: &History, options: &Options) -> Report {
     let level = options.named_level();
     let report = timed(history, options, || {
         if options.model != models::AUTOMATIC {
-            return pipeline::narrowing::check(history, &options.with_stated(history));
+            return pipeline::check(history, &options.with_stated(history));
         }
         match pipeline::choice::choose(history, options.model.has_levels(), level) {
             Ok(model) => {
@@ -83,7 +83,7 @@ pub fn check(history: &History, options: &Options) -> Report {
                     options.set_level(level);
                 }
                 let is_stated = history.origin().stated.model.is_some();
-                pipeline::choice::noted(pipeline::narrowing::check(history, &options), is_stated)
+                pipeline::choice::noted(pipeline::check(history, &options), is_stated)
             }
             Err(reason) => {
                 let mut report = Report::unknown(options.model.name, reason);

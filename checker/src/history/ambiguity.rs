@@ -1,5 +1,6 @@
 //! What a recording leaves open. A verdict must hold whichever way it was meant.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::ops::BitOr;
 
@@ -32,6 +33,9 @@ pub(crate) enum Subject {
     Lost(String),
     /// A part of the recording that was not understood, and the lines of a mapping that would explain it.
     Unread(String, Vec<Value>),
+    /// A field, a value of it, and the outcomes that this may stand for. Copies store it with each of its [rows](OpenRow).
+    #[serde(skip)]
+    Value(String, String, Outcomes),
 }
 
 /// For each meaning, the line of a mapping that gives it to a field.
@@ -97,16 +101,24 @@ impl BitOr for Outcomes {
     }
 }
 
-/// A value of a field that may stand for several outcomes.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Question {
-    pub(crate) field: String,
+/// A completion whose outcome depends on what a value of a field means.
+#[derive(Clone)]
+pub(crate) struct OpenRow<'a> {
+    pub(crate) row: usize,
+    pub(crate) field: &'a str,
     /// A text itself, or the JSON of any other value.
-    pub(crate) value: String,
+    pub(crate) value: Cow<'a, str>,
     pub(crate) outcomes: Outcomes,
 }
 
-impl fmt::Display for Question {
+impl OpenRow<'_> {
+    /// The field and the value. All rows that share them have the same outcome.
+    pub(crate) fn subject(&self) -> (&str, &str) {
+        (self.field, &self.value)
+    }
+}
+
+impl fmt::Display for OpenRow<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &*self.value {
             "null" => write!(out, "a missing value in the field {:?}", self.field),

@@ -141,7 +141,7 @@ impl Dropped {
         // Only all buckets together show whether a lost field may have the keys or the answers.
         let mut losses = part.losses(Format::Blocks);
         losses.retain(|it| !matches!(it, Subject::Lost(_)));
-        self.marks.collect(part, losses);
+        self.marks.collect(part, &losses);
     }
 }
 

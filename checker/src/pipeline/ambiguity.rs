@@ -1,5 +1,5 @@
-//! A verdict must not rest on a guess. Detectors return what is ambiguous, [`settle`] checks the other readings, and
-//! [`withdraw`] takes back a verdict that one of them changes.
+//! A verdict must not rest on a guess. Detectors return what is ambiguous, and [`Ambiguity::settle`] takes back a verdict that
+//! another reading changes.
 
 use std::time::Instant;
 
@@ -19,28 +19,33 @@ pub(super) const SUGGESTED_INITIAL: &str = "suggested_initial";
 /// Checks a history within what is left of the budget. A violation is explained if the flag is set.
 pub(super) type Check<'a> = &'a dyn Fn(&History, bool) -> Report;
 
-/// Finds what may change the verdict of a report.
-pub(crate) type Detector = for<'a> fn(&'a History, &'a Options, &Report) -> Option<Ambiguity<'a>>;
+/// Finds what may change the verdict on a case.
+pub(crate) type Detector = for<'a> fn(&Case<'a, '_>) -> Option<Ambiguity<'a>>;
+
+/// A history, and the report on it so far.
+pub(crate) struct Case<'a, 'r> {
+    pub(super) history: &'a History,
+    pub(super) options: &'a Options,
+    pub(super) report: &'r Report,
+}
 
 /// Something that can be read in several ways, of which a report has assumed one.
 pub(crate) struct Ambiguity<'a> {
-    /// Its subject, and the lines of a mapping that would settle it.
-    pub(super) reason: Reason,
-    /// Gives the reason instead, if that depends on the reading that has changed the verdict.
-    pub(super) narrow: Option<Narrow<'a>>,
-    /// The number of other readings. 0 if they cannot be checked, so that no verdict stands.
-    pub(super) readings: usize,
-    /// The history in each of them. None if it is the same.
-    pub(super) read: Box<dyn Fn(usize) -> Option<History> + 'a>,
+    /// The other readings. Each is only made when its turn comes.
+    readings: Box<dyn Iterator<Item = Reading<'a>> + 'a>,
     /// False for a different verdict that is no reason to doubt.
     pub(super) counts: fn(&Report) -> bool,
-    pub(super) proof: Proof,
+    proof: Proof,
 }
 
-type Narrow<'a> = Box<dyn FnOnce(&Objection) -> Reason + 'a>;
+pub(super) enum Reading<'a> {
+    /// It cannot be checked, so no verdict stands.
+    Unchecked(Reason),
+    /// The history as it may have been meant, and the reason to give if that changes the verdict.
+    Checked(Box<History>, Box<dyn FnOnce(Objection) -> Reason + 'a>),
+}
 
 /// Why a report has no verdict.
-#[derive(Default)]
 pub(super) struct Reason {
     pub(super) text: String,
     /// For each reading that a mapping can state: that line, as JSON.
@@ -57,9 +62,8 @@ pub(super) enum Proof {
     Other(Option<String>),
 }
 
-/// A reading that changes a verdict.
+/// The reports on two readings that differ in their verdicts.
 pub(super) struct Objection<'a> {
-    pub(super) reading: usize,
     pub(super) own: &'a Report,
     pub(super) other: &'a Report,
     /// True if a further reading changes the verdict too.
@@ -69,40 +73,94 @@ pub(super) struct Objection<'a> {
 impl Reason {
     pub(super) fn new(text: impl Into<String>, lines: Vec<Value>) -> Self {
         Reason {
+            text: text.into(),
             lines,
-            ..Reason::from(text.into())
+            detail: None,
         }
+    }
+
+    /// The report without its verdict. It keeps only what holds in every reading.
+    pub(super) fn withdraw(self, mut report: Report) -> Report {
+        let mut details = report.details.take();
+        let kept = ["expected", SUGGESTED_INITIAL].map(|name| (name, details[name].take()));
+        let lines = (!self.lines.is_empty()).then(|| (MAPPING_LINES, json!(self.lines)));
+        for (name, value) in kept.into_iter().chain(lines).chain(self.detail) {
+            if !value.is_null() {
+                report.details[name] = value;
+            }
+        }
+        report.notes.clear();
+        report.without_verdict(self.text)
     }
 }
 
-impl From<String> for Reason {
-    fn from(text: String) -> Self {
-        Reason {
-            text,
-            ..Reason::default()
-        }
+impl<T: Into<String>> From<T> for Reason {
+    fn from(text: T) -> Self {
+        Reason::new(text, Vec::new())
+    }
+}
+
+impl Reading<'_> {
+    pub(super) fn new(reason: impl Into<Reason>, history: History) -> Self {
+        let reason = reason.into();
+        Reading::Checked(history.into(), Box::new(|_| reason))
     }
 }
 
 impl<'a> Ambiguity<'a> {
-    /// One whose other readings cannot be checked.
-    pub(super) fn unchecked(reason: Reason) -> Self {
+    pub(super) fn of(readings: impl IntoIterator<Item = Reading<'a>> + 'a) -> Self {
         Ambiguity {
-            readings: 0,
-            ..Ambiguity::new(reason, || None)
+            readings: Box::new(readings.into_iter()),
+            counts: |_| true,
+            proof: Proof::Own(None),
         }
     }
 
     /// One with one other reading.
-    pub(super) fn new(reason: Reason, read: impl Fn() -> Option<History> + 'a) -> Self {
-        Ambiguity {
-            reason,
-            narrow: None,
-            readings: 1,
-            read: Box::new(move |_| read()),
-            counts: |_| true,
-            proof: Proof::Own(None),
+    pub(super) fn new(reason: impl Into<Reason>, other: History) -> Self {
+        Ambiguity::of([Reading::new(reason, other)])
+    }
+
+    /// One whose other readings cannot be checked.
+    pub(super) fn unchecked(reason: impl Into<Reason>) -> Self {
+        Ambiguity::of([Reading::Unchecked(reason.into())])
+    }
+
+    pub(super) fn with_proof(self, proof: Proof) -> Self {
+        Ambiguity { proof, ..self }
+    }
+
+    /// The report, unless another reading has another verdict.
+    pub(super) fn settle(self, history: &History, report: Report, check: Check) -> Report {
+        let objects = |other: &Report| other.verdict != report.verdict && (self.counts)(other);
+        let explains = matches!(self.proof, Proof::Other(_));
+        let mut last = None;
+        for reading in self.readings {
+            let (mut read, reason) = match reading {
+                Reading::Unchecked(reason) => return reason.withdraw(report),
+                Reading::Checked(read, reason) => (read, reason),
+            };
+            if explains && !report.counterexample.is_empty() {
+                read.set_derived_from(history);
+            }
+            let other = &*last.insert(check(&read, explains));
+            if objects(other) {
+                let objection = Objection {
+                    own: &report,
+                    other,
+                    changes: &|further| objects(&check(further, false)),
+                };
+                return reason(objection).withdraw(report);
+            }
         }
+        let (mut proof, note) = match (self.proof, last) {
+            (Proof::Own(note), _) => (report, note),
+            (Proof::Other(None), Some(other)) => (other, None),
+            (Proof::Other(note), Some(other)) if cited(&other) != cited(&report) => (other, note),
+            (Proof::Other(_), _) => (report, None),
+        };
+        proof.notes.extend(note);
+        proof
     }
 }
 
@@ -122,57 +180,13 @@ pub(crate) fn check(
             options.certify &= explain;
             check(other, &options, &detectors[..at], plain)
         };
-        let found = detect(history, options, &report);
-        report = settle(history, report, found, &inner);
-    }
-    report
-}
-
-/// The report, unless another reading has another verdict.
-pub(super) fn settle<'a>(
-    history: &History,
-    mut report: Report,
-    found: impl IntoIterator<Item = Ambiguity<'a>>,
-    check: Check,
-) -> Report {
-    for ambiguity in found {
-        if ambiguity.readings == 0 {
-            return withdraw(report, ambiguity.reason);
-        }
-        let objects = |other: &Report| other.verdict != report.verdict && (ambiguity.counts)(other);
-        let explains = matches!(ambiguity.proof, Proof::Other(_));
-        let mut last = None;
-        for reading in 0..ambiguity.readings {
-            let Some(mut read) = (ambiguity.read)(reading) else {
-                continue;
-            };
-            if explains && !report.counterexample.is_empty() {
-                read.set_derived_from(history);
-            }
-            let other = &*last.insert(check(&read, explains));
-            if objects(other) {
-                let changes = &|history: &History| objects(&check(history, false));
-                let objection = Objection {
-                    reading,
-                    own: &report,
-                    other,
-                    changes,
-                };
-                let reason = ambiguity
-                    .narrow
-                    .map_or(ambiguity.reason, |it| it(&objection));
-                return withdraw(report, reason);
-            }
-        }
-        match (ambiguity.proof, last) {
-            (Proof::Own(note), _) => report.notes.extend(note),
-            (Proof::Other(note), Some(other))
-                if note.is_none() || cited(&other) != cited(&report) =>
-            {
-                report = other;
-                report.notes.extend(note);
-            }
-            (Proof::Other(_), _) => {}
+        let case = Case {
+            history,
+            options,
+            report: &report,
+        };
+        if let Some(ambiguity) = detect(&case) {
+            report = ambiguity.settle(history, report, &inner);
         }
     }
     report
@@ -182,23 +196,6 @@ fn cited(report: &Report) -> Vec<u64> {
     let mut indexes: Vec<u64> = report.counterexample.iter().map(|op| op.index).collect();
     indexes.sort_unstable();
     indexes
-}
-
-/// A report without a verdict. It keeps only what holds in every reading.
-pub(super) fn withdraw(report: Report, reason: Reason) -> Report {
-    let mut unknown = Report {
-        figures: report.figures,
-        not_understood: report.not_understood,
-        ..Report::unknown(&report.model, reason.text)
-    };
-    let kept = ["expected", SUGGESTED_INITIAL].map(|name| (name, report.details[name].clone()));
-    let lines = (!reason.lines.is_empty()).then(|| (MAPPING_LINES, json!(reason.lines)));
-    for (name, value) in kept.into_iter().chain(lines).chain(reason.detail) {
-        if !value.is_null() {
-            unknown.details[name] = value;
-        }
-    }
-    unknown
 }
 
 pub(super) fn is_decided(report: &Report) -> bool {

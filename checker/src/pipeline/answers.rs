@@ -10,13 +10,15 @@
 //!
 //! The answer to a `cas` or a lock may also say that it was refused. A verdict must not depend on that.
 
-use hashbrown::{HashMap, HashSet};
-use serde_json::Value;
+use std::borrow::Cow;
+use std::cell::LazyCell;
 
-use super::ambiguity::{self, Ambiguity, Check, Proof, Reason};
+use hashbrown::{HashMap, HashSet};
+
+use super::ambiguity::{Ambiguity, Check, Proof, Reason};
 use super::booleans::{self, answer_lines};
 use crate::history::operation::abridged;
-use crate::history::{Call, History, Outcome, Type};
+use crate::history::{Call, History, Outcome, Type, ValueId};
 use crate::model::answers::Answers;
 use crate::model::{Model, Operation, confirmation};
 use crate::report::{NotUnderstood, Report, Verdict};
@@ -24,6 +26,7 @@ use crate::report::{NotUnderstood, Report, Verdict};
 /// The writes of one name, some of whose answers are more than an echo.
 struct Writes {
     function: usize,
+    f: String,
     operation: &'static Operation,
     /// Those that may have happened.
     calls: Vec<Call>,
@@ -34,8 +37,42 @@ struct Writes {
 }
 
 /// Checks a history together with the answers to its writes.
+///
+/// The verdict must also hold without the answers to deletes if all are `true`, which may be a mere acknowledgement, and with them
+/// if answers are ignored for the sake of other writes.
 pub(super) fn check(history: &History, model: &Model, check: Check) -> Report {
-    check_from(history, model, 0, check)
+    let check = |history: &History, _| check_from(history, model, 0, check);
+    let meaning = model.answers_of(history, "delete");
+    if !model.knows_answers(Answers::Existed) || meaning == Some(Answers::Existed) {
+        return check(history, true);
+    }
+    let [yes, no] = [true, false].map(|it| history.rows_answering("delete", it));
+    let is_for_others = || {
+        model.stated_answers(history, "delete").is_none()
+            && !answered_writes(history, model).is_empty()
+    };
+    let reason = match (meaning, no.is_empty()) {
+        (Some(Answers::Ignored), false) if is_for_others() => Some(
+            "the verdict depends on whether the answers to deletes are ignored too: under `answers` in a mapping, write \
+             `delete: existed` or `delete: ignored`",
+        ),
+        (Some(Answers::Ignored), _) => None,
+        (_, true) if !yes.is_empty() => Some(
+            "every delete answers true, and the verdict depends on whether that means that the key existed: use --answers \
+             existed, or --answers ignored",
+        ),
+        _ => return check(history, true),
+    };
+    let mut plain = Cow::Borrowed(history);
+    for row in yes.into_iter().chain(no) {
+        plain.to_mut().set_value(row, ValueId::NULL);
+    }
+    let report = check(&plain, true);
+    let Some(reason) = reason.filter(|_| report.verdict == Verdict::Valid) else {
+        return report;
+    };
+    let lines = answer_lines("delete", [Answers::Existed, Answers::Ignored]);
+    Ambiguity::new(Reason::new(reason, lines), history.clone()).settle(history, report, &check)
 }
 
 /// The mapping's meanings for the functions before `first` have been applied.
@@ -51,62 +88,54 @@ fn check_from(history: &History, model: &Model, first: usize, check: Check) -> R
         return check_declared(history, model, (meaning, &|it| stated(it).is_none()), check);
     }
     let report = check_guessed(history, model, check);
-    let found = refusals(history, model, report.verdict);
-    ambiguity::settle(history, report, found, check)
+    match refusals(history, model, report.verdict) {
+        Some(ambiguity) => ambiguity.settle(history, report, check),
+        None => report,
+    }
 }
 
 /// The calls whose answers may be refusals.
-fn refusals<'a>(history: &'a History, model: &'a Model, verdict: Verdict) -> Option<Ambiguity<'a>> {
-    let ids = history.value_column();
+fn refusals(history: &History, model: &Model, verdict: Verdict) -> Option<Ambiguity<'static>> {
     let is_conditional = |function: usize| {
         let operation = model.operation(&history.functions()[function]);
         operation.is_some_and(Operation::is_conditional) && history.may_answer(function)
     };
-    let is_doubtful = |writes: &Writes, call: &Call| {
-        let answer = history.values().value(ids[call.complete as usize]);
+    let is_affirmative =
+        |it: &Call| booleans::is_affirmative(&history.value_at(it.complete as usize));
+    let mut calls = Vec::new();
+    for writes in all_writes(history, model, &is_conditional) {
         // Answers that vary are only valid with a meaning.
         if writes.is_constant {
-            !booleans::is_affirmative(&answer)
-        } else {
-            verdict == Verdict::Invalid
+            calls.extend(writes.answered.into_iter().filter(|it| !is_affirmative(it)));
+        } else if verdict == Verdict::Invalid {
+            calls.extend(writes.answered);
         }
-    };
-    let writes = all_writes(history, model, &is_conditional);
-    let calls = writes
-        .iter()
-        .flat_map(|it| it.answered.iter().filter(|call| is_doubtful(it, call)));
-    let calls: Vec<Call> = calls.copied().collect();
+    }
     let first = *calls.first().filter(|_| verdict != Verdict::Unknown)?;
     let reason = format!(
         "the verdict depends on whether {} took effect: use --answers applied if 1 or \"yes\" says so and 0 or \"no\" does \
          not, or --answers ignored if all of them did",
         describe(history, first)
     );
-    let lines = answer_lines(
-        history.row(first.invoke as usize).f,
-        [Answers::Applied, Answers::Ignored],
-    );
-    let read = move || {
+    let f = history.row(first.invoke as usize).f;
+    let lines = answer_lines(f, [Answers::Applied, Answers::Ignored]);
+    let mut other = Cow::Borrowed(history);
+    for call in calls {
+        let (other, row) = (other.to_mut(), call.complete as usize);
         if verdict == Verdict::Valid {
-            return Some(booleans::with_refused(model, history, &calls));
-        }
-        let mut uncertain = history.clone();
-        for call in &calls {
-            uncertain.set_type(call.complete as usize, Type::Info);
-            uncertain.set_value(call.complete as usize, ids[call.invoke as usize]);
-        }
-        Some(uncertain)
-    };
-    // Only the other proof holds whether or not those calls took effect. Jepsen's `ok` says that they did.
-    let needs_proof = verdict == Verdict::Invalid && history.origin().is_free_form;
-    Some(Ambiguity {
-        proof: if needs_proof {
-            Proof::Other(None)
+            other.replace_value(row, &false.into());
         } else {
-            Proof::Own(None)
-        },
-        ..Ambiguity::new(Reason::new(reason, lines), read)
-    })
+            other.set_type(row, Type::Info);
+            other.set_value(row, history.row(call.invoke as usize).value);
+        }
+    }
+    booleans::fail_refused(model, &mut other);
+    let ambiguity = Ambiguity::new(Reason::new(reason, lines), other.into_owned());
+    // Only the other proof holds whether or not those calls took effect. Jepsen's `ok` says that they did.
+    if verdict == Verdict::Invalid && history.origin().is_free_form {
+        return Some(ambiguity.with_proof(Proof::Other(None)));
+    }
+    Some(ambiguity)
 }
 
 fn check_guessed(history: &History, model: &Model, check: Check) -> Report {
@@ -140,14 +169,12 @@ fn check_guessed(history: &History, model: &Model, check: Check) -> Report {
         };
         let mut report = check(&read, false);
         if report.verdict == Verdict::Valid {
-            report.notes.push(note(history, &writes, meaning));
+            report.notes.push(note(&writes, meaning));
             return report;
         }
         is_always_invalid &= report.verdict == Verdict::Invalid;
-        tried.push(format!(
-            "as {meaning} the history is {}",
-            report.verdict.name()
-        ));
+        let verdict = report.verdict.name();
+        tried.push(format!("as {meaning} the history is {verdict}"));
     }
     if let Some(meaning) = positions.filter(|_| is_always_invalid) {
         let mut report = check_declared(history, model, (meaning, &|_| true), check);
@@ -155,11 +182,9 @@ fn check_guessed(history: &History, model: &Model, check: Check) -> Report {
         report.notes.push(note.to_owned());
         return report;
     }
-    let advice = if tried.is_empty() {
-        "use --answers ignored if they do not matter".to_owned()
-    } else {
-        let tried = tried.join(", ");
-        format!("{tried}; say what they mean with --answers, or use --answers ignored")
+    let advice = match &*tried.join(", ") {
+        "" => "use --answers ignored if they do not matter".to_owned(),
+        tried => format!("{tried}; say what they mean with --answers, or use --answers ignored"),
     };
     not_understood(history, &writes, report, &advice)
 }
@@ -180,19 +205,16 @@ fn positions(history: &History, writes: &[Writes]) -> Option<Answers> {
             .contains(&number)
             .then_some((key(call), number))
     };
-    let distinct: HashSet<_> = appends
-        .answered
-        .iter()
-        .map(position)
-        .collect::<Option<_>>()?;
+    let positions = appends.answered.iter().map(position);
+    let distinct: HashSet<_> = positions.collect::<Option<_>>()?;
     let count = appends.answered.len();
-    (count > 1 && 2 * distinct.len() >= count).then_some(())?;
     let has_zero = distinct.iter().any(|it| it.1 == 0);
-    Some(if has_zero {
+    let meaning = if has_zero {
         Answers::Offset
     } else {
         Answers::Length
-    })
+    };
+    (count > 1 && 2 * distinct.len() >= count).then_some(meaning)
 }
 
 /// Checks a history in which the answers of some functions have a meaning.
@@ -216,22 +238,15 @@ fn check_declared(
     match with_meaning(history, &writes, meaning) {
         Ok(read) => {
             let mut report = check(&read, true);
-            report.notes.push(note(history, &writes, meaning));
+            report.notes.push(note(&writes, meaning));
             report
         }
         Err(call) => {
-            let reason = format!(
-                "the model {model} cannot take the answer to {} as {meaning}",
-                describe(history, call)
-            );
+            let call = describe(history, call);
+            let reason = format!("the model {model} cannot take the answer to {call} as {meaning}");
             Report::unknown(model.name, reason)
         }
     }
-}
-
-/// True if the answer to some write says something.
-pub(super) fn are_given(history: &History, model: &Model) -> bool {
-    !answered_writes(history, model).is_empty()
 }
 
 /// The writes whose answers say something.
@@ -242,23 +257,20 @@ fn answered_writes(history: &History, model: &Model) -> Vec<Writes> {
 }
 
 fn all_writes(history: &History, model: &Model, is_wanted: &dyn Fn(usize) -> bool) -> Vec<Writes> {
-    let operations = model.operations_of(history).into_iter().enumerate();
-    let writes = operations.filter_map(|(function, operation)| {
-        Some(Writes {
+    let calls = LazyCell::new(|| history.calls().unwrap_or_default());
+    let ids = history.value_column();
+    let writes = |(function, f): (usize, &String)| {
+        let operation = model.operation(f)?;
+        (operation.is_acknowledged && is_wanted(function)).then_some(())?;
+        let mut it = Writes {
             function,
-            operation: operation.filter(|it| it.is_acknowledged && is_wanted(function))?,
+            f: f.clone(),
+            operation,
             calls: Vec::new(),
             answered: Vec::new(),
             is_constant: true,
-        })
-    });
-    let mut writes: Vec<Writes> = writes.collect();
-    if writes.is_empty() {
-        return writes;
-    }
-    let (calls, ids) = (history.calls().unwrap_or_default(), history.value_column());
-    for it in &mut writes {
-        let is_own = |call: &&Call| history.function_of(call.invoke as usize) == it.function;
+        };
+        let is_own = |call: &&Call| history.function_of(call.invoke as usize) == function;
         let mut first = None;
         for &call in calls.iter().filter(is_own) {
             let outcome = call.outcome(history);
@@ -279,8 +291,10 @@ fn all_writes(history: &History, model: &Model, is_wanted: &dyn Fn(usize) -> boo
                 it.answered.push(call);
             }
         }
-    }
-    writes
+        Some(it)
+    };
+    let functions = history.functions().iter().enumerate();
+    functions.filter_map(writes).collect()
 }
 
 /// The history in which these writes repeat their arguments.
@@ -296,52 +310,35 @@ fn without_answers<'a>(history: &History, writes: impl IntoIterator<Item = &'a W
 /// The history in which these writes are operations whose answers the model checks. Fails with a
 /// write whose answer cannot have this meaning.
 fn with_meaning(history: &History, writes: &[Writes], meaning: Answers) -> Result<History, Call> {
-    let readings = writes.iter().map(|it| {
-        let reading = it.operation.reading(meaning);
-        reading.ok_or_else(|| it.answered.first().copied().unwrap_or(it.calls[0]))
-    });
-    let readings = readings.collect::<Result<Vec<_>, Call>>()?;
-    let value = |row: u32| history.values().value(history.row(row as usize).value);
     let mut read = history.clone();
-    for (it, reading) in writes.iter().zip(readings) {
+    for it in writes {
+        let example = || it.answered.first().copied().unwrap_or(it.calls[0]);
+        let reading = it.operation.reading(meaning).ok_or_else(example)?;
         read.rename_function(it.function, reading.f);
-        let mut set = |row: u32, value: &Value| {
-            let id = read.values_mut().intern(value);
-            read.set_value(row as usize, id);
-        };
         for &call in &it.calls {
-            let argument = (reading.argument)(value(call.invoke));
-            set(call.invoke, &argument);
+            let [invocation, completion] = [call.invoke as usize, call.complete as usize];
+            let argument = (reading.argument)(history.value_at(invocation));
+            read.replace_value(invocation, &argument);
             if call.outcome(history) == Outcome::Ok {
-                let answer = (reading.answer)(&argument, value(call.complete));
-                set(call.complete, &answer.ok_or(call)?);
+                let answer = (reading.answer)(&argument, history.value_at(completion));
+                read.replace_value(completion, &answer.ok_or(call)?);
             }
         }
     }
     Ok(read)
 }
 
-fn note(history: &History, writes: &[Writes], meaning: Answers) -> String {
-    let names = writes.iter().filter_map(|it| {
-        let (old, new) = (
-            &history.functions()[it.function],
-            it.operation.reading(meaning)?.f,
-        );
-        Some(if old == new {
-            old.clone()
-        } else {
-            format!("{old} (checked as {new})")
-        })
-    });
-    let mut names: Vec<String> = names.collect();
+fn note(writes: &[Writes], meaning: Answers) -> String {
+    let name = |it: &Writes| match it.operation.reading(meaning)?.f {
+        f if f == it.f => Some(it.f.clone()),
+        f => Some(format!("{} (checked as {f})", it.f)),
+    };
+    let mut names: Vec<String> = writes.iter().filter_map(name).collect();
     names.dedup();
-    if names.is_empty() {
-        return format!("no write has an answer that could be its {meaning}");
+    match &*names.join(" and ") {
+        "" => format!("no write has an answer that could be its {meaning}"),
+        names => format!("the answers to {names} were taken as {meaning}"),
     }
-    format!(
-        "the answers to {} were taken as {meaning}",
-        names.join(" and ")
-    )
 }
 
 /// "op 4 (add 3 → 9)"
@@ -352,39 +349,24 @@ fn describe(history: &History, call: Call) -> String {
     format!("op {index} ({f} {argument} → {answer})")
 }
 
-fn not_understood(
-    history: &History,
-    writes: &[Writes],
-    mut report: Report,
-    advice: &str,
-) -> Report {
+fn not_understood(history: &History, writes: &[Writes], mut report: Report, help: &str) -> Report {
     let example = describe(history, writes[0].answered[0]);
-    let reason =
-        format!("the answers to writes are not understood, such as that to {example}: {advice}");
-    let reason = match report.reason.take() {
-        Some(other) => format!("{other}; {reason}"),
-        None => reason,
-    };
-    let lines = writes.iter().flat_map(|it| {
-        let fits = |meaning: &Answers| {
-            *meaning == Answers::Ignored || it.operation.reading(*meaning).is_some()
-        };
-        answer_lines(
-            &history.functions()[it.function],
-            Answers::ALL.into_iter().filter(fits),
-        )
-    });
-    let mut report = ambiguity::withdraw(report, Reason::new(reason, lines.collect()));
+    let other = report.reason.take().map_or(String::new(), |it| it + "; ");
+    let mut reason = Reason::from(format!(
+        "{other}the answers to writes are not understood, such as that to {example}: {help}"
+    ));
     for it in writes {
-        let f = &history.functions()[it.function];
-        if report.not_understood.iter().all(|other| other.f != *f) {
+        let fits = |meaning| meaning == Answers::Ignored || it.operation.reading(meaning).is_some();
+        let meanings = Answers::ALL.into_iter().filter(|it| fits(*it));
+        reason.lines.extend(answer_lines(&it.f, meanings));
+        if report.not_understood.iter().all(|other| other.f != it.f) {
             report.not_understood.push(NotUnderstood {
-                f: f.clone(),
+                f: it.f.clone(),
                 count: it.answered.len() as u64,
                 first: history.index(it.answered[0].invoke as usize),
                 reason: "expected an acknowledgement, or an answer of a known meaning".to_owned(),
             });
         }
     }
-    report
+    reason.withdraw(report)
 }

@@ -1,5 +1,7 @@
 //! Chooses the model for a history, by the names and the values of its operations.
 
+use std::str::FromStr;
+
 use super::{conventions, spelling};
 use crate::history::{History, Process, Type};
 use crate::model::Model;
@@ -28,42 +30,30 @@ pub(crate) fn choose(
     level: Option<NamedLevel>,
 ) -> Result<Model, String> {
     if let Some(name) = &history.origin().stated.model {
-        let model: Model = name
-            .parse()
-            .map_err(|why| format!("the mapping's model: {why}"))?;
+        let model = Model::from_str(name).map_err(|why| format!("the mapping's model: {why}"))?;
         return match level.filter(|it| !model.takes_level(*it)) {
             Some(level) => Err(format!("the mapping's model {model} has no level {level}")),
             None => Ok(model),
         };
     }
     let spellings = history.functions();
-    let history = &*spelling::for_any_model(history);
+    let history = &*spelling::apply(ALL, history);
     if needs_levels {
-        let (of_transactions, others): (Vec<&Model>, Vec<&Model>) =
-            ALL.iter().partition(|it| it.has_levels());
-        let mut models = of_transactions
-            .into_iter()
-            .chain(others)
-            .filter(|it| level.map_or(it.has_levels(), |level| it.takes_level(level)));
+        let takes = |it: &&Model| level.map_or(it.has_levels(), |level| it.takes_level(level));
+        let mut models: Vec<&Model> = ALL.iter().filter(takes).collect();
+        models.sort_by_key(|it| !it.has_levels());
+        // Both understand a history that only reads.
+        let model = models.into_iter().find(|it| understands(it, history));
         let reason =
             "an isolation level needs transactions that list-append or rw-register understands";
-        // Both understand a history that only reads.
-        return models
-            .find(|it| understands(it, history))
-            .copied()
-            .ok_or_else(|| reason.to_owned());
+        return model.copied().ok_or_else(|| reason.to_owned());
     }
-    let mut names: Vec<&str> = Vec::new();
-    let mut is_used = vec![false; history.functions().len()];
+    let mut is_used = vec![false; spellings.len()];
     for (row, &process) in history.process_column().iter().enumerate() {
-        if process != Process::NEMESIS && !is_used[history.function_of(row)] {
-            is_used[history.function_of(row)] = true;
-            names.push(history.row(row).f);
-        }
-        if names.len() == is_used.len() {
-            break;
-        }
+        is_used[history.function_of(row)] |= process != Process::NEMESIS;
     }
+    let used = || (0..is_used.len()).filter(|it| is_used[*it]);
+    let names: Vec<&str> = used().map(|it| &*history.functions()[it]).collect();
     let known = |model: &Model| names.iter().filter(|f| model.understands(f)).count();
     let writes_registers = names.iter().any(|f| ["write", "w", "cas"].contains(f));
     // Other models also read and write, but those are the operations of a register.
@@ -71,21 +61,19 @@ pub(crate) fn choose(
     if is_register && (writes_registers || !reads_collections(history)) {
         return Ok(register::MODEL);
     }
-    let models = ALL.iter().filter(|it| !it.operations.is_empty());
-    let models: Vec<&Model> = models.filter(|it| !VARIANTS.contains(&it.name)).collect();
-    // A history that removes elements is one of the linearizable `set`.
-    let yields = |model: &Model| *model == set_full::MODEL && names.contains(&"remove");
-    let fitting = models
-        .iter()
-        .filter(|it| !yields(it) && understands(it, history));
-    match fitting.copied().collect::<Vec<&Model>>()[..] {
+    let is_candidate = |model: &&Model| {
+        // A history that removes elements is one of the linearizable `set`.
+        let yields = **model == set_full::MODEL && names.contains(&"remove");
+        !(model.operations.is_empty() || VARIANTS.contains(&model.name) || yields)
+            && understands(model, history)
+    };
+    match ALL.iter().filter(is_candidate).collect::<Vec<_>>()[..] {
         [only] => Ok(*only),
         // The other operations are reported as not understood.
         [] if writes_registers && known(&kv::MODEL) > known(&register::MODEL) => Ok(kv::MODEL),
         [] if writes_registers && !is_of_transactions(history) => Ok(register::MODEL),
         [] => {
-            let used = spellings.iter().zip(is_used).filter(|it| it.1);
-            let used: Vec<String> = used.map(|it| it.0.clone()).collect();
+            let used: Vec<String> = used().map(|it| spellings[it].clone()).collect();
             let advice = match spelling::closest_model(&used) {
                 (_, lacking) if lacking.len() == used.len() => {
                     "`ordeal help check` lists the operations of each model".to_owned()
@@ -101,10 +89,13 @@ pub(crate) fn choose(
                 used.join(", ")
             ))
         }
-        ref several => Err(format!(
-            "several models understand the history: {}; choose one with --model",
-            list(several)
-        )),
+        ref several => {
+            let names: Vec<&str> = several.iter().map(|it| it.name).collect();
+            let names = names.join(", ");
+            Err(format!(
+                "several models understand the history: {names}; choose one with --model"
+            ))
+        }
     }
 }
 
@@ -123,13 +114,8 @@ pub(crate) fn noted(mut report: Report, is_stated: bool) -> Report {
     report
 }
 
-fn list(models: &[&Model]) -> String {
-    let names: Vec<&str> = models.iter().map(|it| it.name).collect();
-    names.join(", ")
-}
-
 fn understands(model: &Model, history: &History) -> bool {
-    if !model.understands("txn") && !history.functions().iter().any(|f| model.understands(f)) {
+    if !model.understands("txn") && !history.has_function(|f| model.understands(f)) {
         return false;
     }
     let (history, _) = conventions::apply(model, history);
@@ -138,9 +124,8 @@ fn understands(model: &Model, history: &History) -> bool {
 
 /// True if the first answer that is not null is a list or an object.
 fn reads_collections(history: &History) -> bool {
-    let mut answers = history.rows().filter(|op| op.type_ == Type::Ok);
-    let first = answers.find(|op| op.process != Process::Nemesis && !op.value.is_null());
-    let first = first.map(|op| history.values().value(op.value));
+    let mut answers = history.rows_of(Type::Ok).map(|row| history.value_at(row));
+    let first = answers.find(|it| !it.is_null());
     first.is_some_and(|it| it.is_array() || it.is_object())
 }
 

@@ -10,9 +10,10 @@ use std::borrow::Cow;
 use hashbrown::HashSet;
 use serde_json::Value;
 
+use super::booleans;
 use crate::history::steps::is_transaction;
 use crate::history::{Call, Extent, History, Outcome, Process, Row, Type, ValueId};
-use crate::model::operation::is_read;
+use crate::model::operation::{is_read, list};
 use crate::model::{Model, Operation, confirmation};
 use crate::parallel;
 
@@ -21,21 +22,24 @@ const PART_ROWS: usize = 1 << 17;
 
 /// The history as the model expects it. Also returns the row of the first operation that may have
 /// written an unknown value, because it has neither an argument nor an answer.
-pub(super) fn apply<'a>(model: &Model, history: &'a History) -> (Cow<'a, History>, Option<u32>) {
-    let mut history = Cow::Borrowed(history);
-    if model.operation("txn").is_some() {
-        for f in transactions_by_value(model, &history) {
-            history.to_mut().rename_function(f, "txn");
+pub(super) fn apply<'a>(model: &Model, recorded: &'a History) -> (Cow<'a, History>, Option<u32>) {
+    let mut history = Cow::Borrowed(recorded);
+    for (number, f) in recorded.functions().iter().enumerate() {
+        if model.operation("txn").is_some()
+            && !model.understands(f)
+            && has_transactions(recorded, f)
+        {
+            history.to_mut().rename_function(number, "txn");
         }
     }
     if history.origin().stated.has_numbers_as_text {
         history = Cow::Owned(with_numbers(&history));
     }
-    super::booleans::spell_out(model, &mut history);
-    super::booleans::fail_refused(model, &mut history);
+    booleans::spell_out(model, &mut history);
+    booleans::fail_refused(model, &mut history);
     let operations = model.operations_of(&history);
-    fill_in_counters(model, &mut history, &operations);
-    if !has_blanks(&history, &operations) && !has_open_cas(&history) {
+    fill_in_counters(model, &mut history);
+    if !has_blanks(&history, &operations) {
         return (history, None);
     }
     // Keys in other parts of the history may have late arguments.
@@ -52,7 +56,7 @@ pub(super) fn apply<'a>(model: &Model, history: &'a History) -> (Cow<'a, History
         };
         let lacks_argument = |history: &History| {
             let op = history.row(row);
-            op.value.is_null() || (op.f == "cas" && history.values().value(op.value)[1].is_null())
+            op.value.is_null() || (op.f == "cas" && history.value_at(row)[1].is_null())
         };
         match call.outcome(&history) {
             Outcome::Ok => {
@@ -86,26 +90,20 @@ pub(super) fn with_numbers(history: &History) -> History {
     let mut converted = history.clone();
     converted.set_derived_from(history);
     converted.origin_mut().stated.has_numbers_as_text = true;
-    for (row, &value) in history.value_column().iter().enumerate() {
-        let value = converted
-            .values_mut()
-            .intern(&convert(history.values().value(value)));
-        converted.set_value(row, value);
+    for row in 0..history.len() {
+        converted.replace_value(row, &convert(history.value_at(row)));
     }
     converted
 }
 
-/// True if a row has a `cas` of unknown outcome without a new value.
-fn has_open_cas(history: &History) -> bool {
-    let cas = history.functions().iter().position(|f| f == "cas");
-    cas.filter(|_| history.origin().is_free_form)
-        .is_some_and(|cas| {
-            let mut ops = history.tag_column().iter().zip(history.value_column());
-            ops.any(|(tag, value)| {
-                usize::from(*tag) == cas << 2 | Type::Info as usize
-                    && history.values().json(*value).ends_with(",null]")
-            })
-        })
+/// True for the models whose keys are registers.
+pub(super) fn is_of_registers(model: &str) -> bool {
+    matches!(model, "register" | "kv")
+}
+
+/// True if each read returns the value of one write.
+pub(super) fn reads_values(model: &str, history: &History) -> bool {
+    is_of_registers(model) && !history.has_function(|f| f.ends_with("append"))
 }
 
 pub(super) fn reads_a_counter(model: &Model, operation: &Operation) -> bool {
@@ -115,55 +113,43 @@ pub(super) fn reads_a_counter(model: &Model, operation: &Operation) -> bool {
 }
 
 /// Jepsen's null may also be an answer that was not recorded, so it is only 0 until an addition has succeeded.
-fn fill_in_counters(model: &Model, history: &mut Cow<History>, operations: &[Option<&Operation>]) {
-    let is_read: Vec<bool> = operations
-        .iter()
-        .map(|it| it.is_some_and(|it| reads_a_counter(model, it)))
-        .collect();
+fn fill_in_counters(model: &Model, history: &mut Cow<History>) {
+    let reads = |f: &str| {
+        model
+            .operation(f)
+            .is_some_and(|it| reads_a_counter(model, it))
+    };
+    let is_read = history.by_function(reads);
     let is_empty = |(tag, value): (&u16, &ValueId)| {
         (tag & 3 == Type::Ok as u16) & value.is_null() && is_read[usize::from(tag >> 2)]
     };
     let mut ops = history.tag_column().iter().zip(history.value_column());
-    let Some(last) = is_read
-        .contains(&true)
-        .then(|| ops.rposition(is_empty))
-        .flatten()
-    else {
+    if !is_read.contains(&true) || !ops.any(is_empty) {
         return;
-    };
-    let mut filled = History::clone(history);
+    }
+    let (mut filled, mut changed) = (History::clone(history), HashSet::new());
     filled.set_derived_from(history);
-    *history = Cow::Owned(filled);
-    let history = history.to_mut();
-    let zero = history.values_mut().integer(0);
-    let mut changed = HashSet::new();
-    for row in 0..=last {
+    for row in history.rows_of(Type::Ok) {
         let op = history.row(row);
-        if op.type_ != Type::Ok {
-            continue;
-        }
         if !is_read[history.function_of(row)] {
             changed.insert(op.key);
         } else if op.value.is_null()
             && (history.origin().is_free_form || !changed.contains(&op.key))
         {
-            history.set_value(row, zero);
+            filled.replace_value(row, &0.into());
         }
     }
+    *history = Cow::Owned(filled);
 }
 
-/// The numbers of functions that the model does not know and whose arguments are all transactions.
-fn transactions_by_value(model: &Model, history: &History) -> Vec<usize> {
-    let has_transactions = |f: &str| {
-        let has_value =
-            |row: &Row| matches!(row.type_, Type::Invoke | Type::Ok) && !row.value.is_null();
-        let rows = history.rows().filter(|row| row.f == f);
-        let mut rows = rows.filter(has_value).peekable();
-        rows.peek().is_some() && rows.all(|row| is_transaction(&history.values().value(row.value)))
-    };
-    let functions = history.functions().iter().enumerate();
-    let functions = functions.filter(|(_, f)| !model.understands(f) && has_transactions(f));
-    functions.map(|(number, _)| number).collect()
+/// True if the arguments of a function are all transactions.
+fn has_transactions(history: &History, f: &str) -> bool {
+    let has_value = |op: &Row| matches!(op.type_, Type::Invoke | Type::Ok) && !op.value.is_null();
+    let mut ops = history
+        .rows()
+        .filter(|op| op.f == f && has_value(op))
+        .peekable();
+    ops.peek().is_some() && ops.all(|op| is_transaction(&history.values().value(op.value)))
 }
 
 /// False if there is certainly nothing to fill in. Faster than pairing the ops.
@@ -178,8 +164,9 @@ fn has_blanks(history: &History, operations: &[Option<&Operation>]) -> bool {
             }
         }
     }
+    let has_null_cas = history.has_function(|f| f == "cas") && history.values().contain_null();
     let parts = parallel::map(history.len().div_ceil(PART_ROWS), &|part| {
-        let rows = part * PART_ROWS..history.len().min((part + 1) * PART_ROWS);
+        let mut rows = part * PART_ROWS..history.len().min((part + 1) * PART_ROWS);
         let (mut lacks_value, mut has_key, mut lacks_key) = (false, false, false);
         // The compiler can vectorise a comparison with one tag, but not a table lookup.
         for wanted in &tags {
@@ -188,64 +175,44 @@ fn has_blanks(history: &History, operations: &[Option<&Operation>]) -> bool {
                 lacks_value |= (tag == wanted) & value.is_null();
             }
         }
-        for (key, &process) in history.key_column()[rows.clone()]
-            .iter()
-            .zip(&history.process_column()[rows])
-        {
+        let processes = &history.process_column()[rows.clone()];
+        for (key, &process) in history.key_column()[rows.clone()].iter().zip(processes) {
             has_key |= !key.is_null();
             lacks_key |= key.is_null() && process != Process::NEMESIS;
         }
+        lacks_value |= has_null_cas && rows.any(|row| is_blank_cas(history, row));
         [lacks_value, has_key, lacks_key]
     });
     let [lacks_value, has_key, lacks_key] = [0, 1, 2].map(|at| parts.iter().any(|it| it[at]));
-    lacks_value || (has_key && lacks_key) || has_blank_cas(history)
+    lacks_value || (has_key && lacks_key)
 }
 
-/// False if the nulls in all `cas` operations are old values that their completions repeat. These
-/// stand for an empty register.
-fn has_blank_cas(history: &History) -> bool {
+/// True if a row invokes a `cas` with a null. An old value that the completion repeats stands for an empty register instead.
+fn is_blank_cas(history: &History, row: usize) -> bool {
     /// The completion is looked for within this many rows.
     const DISTANCE_MAX: usize = 1 << 13;
-    let is_cas: Vec<bool> = history.functions().iter().map(|f| f == "cas").collect();
-    if !is_cas.contains(&true) || !history.values().contain_null() {
+    let (op, processes) = (history.row(row), history.process_column());
+    let json = || history.values().json_bytes(op.value).unwrap_or_default();
+    if op.type_ != Type::Invoke || op.f != "cas" || !json().contains(&b'n') {
         return false;
     }
-    let (values, processes) = (history.value_column(), history.process_column());
-    let is_blank = |row: usize| {
-        let tag = history.tag_column()[row];
-        if !is_cas[usize::from(tag >> 2)] || tag & 3 != Type::Invoke as u16 {
-            return false;
-        }
-        let json = history.values().json_bytes(values[row]).unwrap_or_default();
-        if !json.contains(&b'n') {
-            return false;
-        }
-        let mut later = processes[row + 1..].iter().take(DISTANCE_MAX);
-        let distance = later.position(|process| *process == processes[row]);
-        json.ends_with(b"null]") || distance.is_none_or(|it| values[row + 1 + it] != values[row])
-    };
-    let parts = parallel::map(history.len().div_ceil(PART_ROWS), &|part| {
-        (part * PART_ROWS..history.len().min((part + 1) * PART_ROWS)).any(is_blank)
-    });
-    parts.contains(&true)
+    let mut later = processes[row + 1..].iter().take(DISTANCE_MAX);
+    let distance = later.position(|process| *process == processes[row]);
+    json().ends_with(b"null]")
+        || distance.is_none_or(|it| history.row(row + 1 + it).value != op.value)
 }
 
 /// Completes one op of a successful operation from the other. Returns true if that was its
 /// argument.
 fn fill_in(history: &mut Cow<History>, operation: &Operation, call: Call) -> bool {
-    let [invocation, completion] =
-        [call.invoke, call.complete].map(|row| history.row(row as usize).value);
+    let rows = [call.invoke as usize, call.complete as usize];
+    let [invocation, completion] = rows.map(|row| history.row(row).value);
     if invocation == completion {
         return false;
     }
-    let [argument, answer] = [invocation, completion].map(|id| history.values().value(id));
-    if answer.is_null() && operation.argument.has_steps() {
-        let mut steps = argument.as_array().into_iter().flatten();
-        if !steps.any(is_read) {
-            history
-                .to_mut()
-                .set_value(call.complete as usize, invocation);
-        }
+    let [argument, answer] = rows.map(|row| history.value_at(row));
+    if answer.is_null() && operation.argument.has_steps() && !list(&argument).iter().any(is_read) {
+        history.to_mut().set_value(rows[1], invocation);
     }
     // In `[null [old new]]`, the null stands for a version.
     let is_cas = operation.names[0] == "cas" && !answer[1].is_array();
@@ -253,7 +220,7 @@ fn fill_in(history: &mut Cow<History>, operation: &Operation, call: Call) -> boo
         && confirmation::is_data(&answer)
         && confirmation::completes(&argument, &answer);
     if is_late {
-        history.to_mut().set_value(call.invoke as usize, completion);
+        history.to_mut().set_value(rows[0], completion);
     }
     is_late
 }

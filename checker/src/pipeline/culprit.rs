@@ -6,13 +6,16 @@
 
 use std::time::{Duration, Instant};
 
+use hashbrown::HashSet;
+
+use super::ambiguity::is_decided;
 use crate::blame::CULPRIT;
 use crate::glossary::{LOST_WRITE, STALE_READ};
 use crate::history::{Call, Extent, History, Outcome, Type};
 use crate::linearizability;
 use crate::model::initial::Initial;
 use crate::model::options::Options;
-use crate::report::{Report, Verdict};
+use crate::report::{Anomaly, Report, Verdict};
 
 /// The search is given up after this time. The last answer of the proof is then blamed.
 const TIME_MAX: Duration = Duration::from_secs(5);
@@ -35,32 +38,36 @@ pub(super) fn find(history: &History, options: &Options, report: &mut Report) {
 }
 
 fn search(history: &History, options: &Options, report: &mut Report) -> Option<u64> {
-    let invocations = report
-        .counterexample
-        .iter()
-        .filter(|op| op.type_ == Type::Invoke);
-    let proof: hashbrown::HashSet<u64> = invocations.map(|op| op.index).collect();
+    let shown = report.counterexample.iter();
+    let invocations = shown.filter(|op| op.type_ == Type::Invoke);
+    let proof: HashSet<u64> = invocations.map(|op| op.index).collect();
     let index = |call: &Call| history.index(call.invoke as usize);
-    let prefixes = Prefixes::new(history, options, report)?;
+    let (calls, options) = of_object(history, options, report)?;
+    let started = Instant::now();
+    let check = |last: Call, explain: bool| {
+        let mut options = options.remaining_since(started);
+        options.explain = explain;
+        (!options.budget.time.is_zero()).then_some(())?;
+        (options.model.check)(&prefix(history, &calls, last, explain), &options).ok()
+    };
     // The reason describes the first anomaly, so its culprit is in that example.
     let anomaly = report.anomalies.first().map(|it| it.name.clone());
-    let mut answers = prefixes.calls.clone();
+    let mut answers = calls.clone();
     answers.retain(|it| {
         it.outcome(history) != Outcome::Info && (anomaly.is_none() || proof.contains(&index(it)))
     });
     answers.sort_unstable_by_key(|it| it.complete);
-    let is_invalid =
-        |at: usize| {
-            let found = prefixes.check(answers[at], false)?;
-            match &anomaly {
-                Some(name) => Some(found.violations().any(|it| {
-                    it.name == *name && it.ops.iter().any(|op| proof.contains(&op.index))
-                })),
-                None => {
-                    (found.verdict != Verdict::Unknown).then_some(found.verdict == Verdict::Invalid)
-                }
-            }
-        };
+    let is_same = |found: &Anomaly| {
+        Some(&found.name) == anomaly.as_ref()
+            && found.ops.iter().any(|op| proof.contains(&op.index))
+    };
+    let is_invalid = |at: usize| {
+        let found = check(answers[at], false)?;
+        match anomaly {
+            Some(_) => Some(found.violations().any(is_same)),
+            None => is_decided(&found).then_some(found.verdict == Verdict::Invalid),
+        }
+    };
     // The culprit is usually the last answer of the proof, so the steps grow from there.
     let last = answers.iter().rposition(|it| proof.contains(&index(it)))?;
     let (mut low, mut high, mut step) = (0, last, 1_usize);
@@ -72,12 +79,12 @@ fn search(history: &History, options: &Options, report: &mut Report) -> Option<u
             low = at + 1;
         }
     }
-    let culprit = answers[high];
+    let culprit = index(&answers[high]);
     if anomaly.is_some() {
-        return is_invalid(high)?.then(|| index(&culprit));
+        return is_invalid(high)?.then_some(culprit);
     }
     if high < last && !report.keys.is_empty() {
-        let shorter = prefixes.check(culprit, true)?;
+        let shorter = check(answers[high], true)?;
         let cause = &shorter.details["cause"];
         // A prefix cannot show that a write is never seen again.
         let is_of_the_end =
@@ -86,66 +93,40 @@ fn search(history: &History, options: &Options, report: &mut Report) -> Option<u
             linearizability::replace_proof(report, shorter);
         }
     }
-    let is_shown = report
-        .counterexample
-        .iter()
-        .any(|op| op.index == index(&culprit));
-    is_shown.then(|| index(&culprit))
+    let is_shown = report.counterexample.iter().any(|op| op.index == culprit);
+    is_shown.then_some(culprit)
 }
 
-/// The history of the object that a proof is about.
-struct Prefixes<'a> {
-    history: &'a History,
-    calls: Vec<Call>,
-    options: Options,
-    started: Instant,
+/// The calls on the object that a proof is about, and the options for checking their prefixes.
+fn of_object(history: &History, options: &Options, proof: &Report) -> Option<(Vec<Call>, Options)> {
+    let mut calls: Vec<Call> = history.calls().ok()?.iter().copied().collect();
+    let mut options = options.without_proof();
+    options.budget.time = TIME_MAX.min(options.budget.time / 2);
+    if options.by_key {
+        let key = &proof.counterexample.first()?.key;
+        let id = history.values().find(key)?;
+        calls.retain(|it| history.key_column()[it.invoke as usize] == id);
+        options.initial = Initial::of_keys(&options.initial, history).of(key).clone();
+    }
+    Some((calls, options))
 }
 
-impl<'a> Prefixes<'a> {
-    fn new(history: &'a History, options: &Options, report: &Report) -> Option<Self> {
-        let mut calls: Vec<Call> = history.calls().ok()?.iter().copied().collect();
-        let mut options = Options {
-            certify: false,
-            ..options.clone()
-        };
-        options.budget.time = TIME_MAX.min(options.budget.time / 2);
-        if options.by_key {
-            let key = &report.counterexample.first()?.key;
-            let id = history.values().find(key)?;
-            calls.retain(|it| history.key_column()[it.invoke as usize] == id);
-            options.initial = Initial::of_keys(&options.initial, history).of(key).clone();
+/// The ops up to the answer of a call. An operation that fails later never happened, so it is only kept for an explanation.
+fn prefix(history: &History, calls: &[Call], last: Call, explain: bool) -> History {
+    let mut rows = Vec::new();
+    for call in calls.iter().take_while(|it| it.invoke < last.complete) {
+        let has_failed = call.outcome(history) == Outcome::Fail;
+        if call.complete <= last.complete || (has_failed && explain) {
+            rows.extend([call.invoke, call.complete]);
+        } else if !has_failed {
+            rows.push(call.invoke);
         }
-        Some(Prefixes {
-            history,
-            calls,
-            options,
-            started: Instant::now(),
-        })
     }
-
-    /// Checks the ops up to the answer of a call. An operation that fails later never happened, so it is
-    /// only kept for an explanation. None if the time is over.
-    fn check(&self, last: Call, explain: bool) -> Option<Report> {
-        let options = Options {
-            explain,
-            ..self.options.remaining_since(self.started)
-        };
-        (!options.budget.time.is_zero()).then_some(())?;
-        let mut rows = Vec::new();
-        for call in self.calls.iter().take_while(|it| it.invoke < last.complete) {
-            let has_failed = call.outcome(self.history) == Outcome::Fail;
-            if call.complete <= last.complete || (has_failed && explain) {
-                rows.extend([call.invoke, call.complete]);
-            } else if !has_failed {
-                rows.push(call.invoke);
-            }
-        }
-        rows.sort_unstable();
-        let mut prefix = self.history.selected(&rows);
-        prefix.extent = Extent::Prefix;
-        if explain {
-            prefix.set_derived_from(self.history);
-        }
-        (options.model.check)(&prefix, &options).ok()
+    rows.sort_unstable();
+    let mut prefix = history.selected(&rows);
+    prefix.extent = Extent::Prefix;
+    if explain {
+        prefix.set_derived_from(history);
     }
+    prefix
 }

@@ -5,7 +5,7 @@
 
 use serde_json::Value;
 
-use crate::history::{History, Process, Type};
+use crate::history::{Extent, History, Process, Type};
 use crate::model::confirmation::is_data;
 use crate::model::custom::Call;
 use crate::model::link::Custom;
@@ -46,13 +46,19 @@ impl Counts {
     }
 }
 
+/// Withdraws a valid verdict on a whole history that has no evidence.
+pub(super) fn require(model: &Model, history: &History, initial: &Value, report: &mut Report) {
+    if history.extent == Extent::Whole && report.verdict == Verdict::Valid {
+        let mut evidence = Evidence::default();
+        evidence.add(model, history, initial);
+        evidence.apply(model, report);
+    }
+}
+
 impl Evidence {
     /// Looks at a history until there is enough evidence.
     pub(crate) fn add(&mut self, model: &Model, history: &History, initial: &Value) {
-        if model
-            .with_custom(|it| self.add_custom(it, history))
-            .is_some()
-        {
+        if let Some(()) = model.with_custom(|it| self.add_custom(it, history)) {
             return;
         }
         let operations = model.operations_of(history);
@@ -74,7 +80,7 @@ impl Evidence {
                 self.reads.add(op.type_);
                 self.has_read = self.has_read
                     || (op.type_ == Type::Ok
-                        && operation.shows_a_write(&history.values().value(op.value), initial));
+                        && operation.shows_a_write(&history.value_at(row), initial));
             }
             if operation.may_write() {
                 self.writes.add(op.type_);
@@ -104,25 +110,18 @@ impl Evidence {
                 }
                 Custom::Inspection(_) => !call.value.is_null(),
             };
-            for counts in [
-                &mut self.all,
-                if is_write {
-                    &mut self.writes
-                } else {
-                    &mut self.reads
-                },
-            ] {
+            let own = if is_write {
+                &mut self.writes
+            } else {
+                &mut self.reads
+            };
+            for counts in [&mut self.all, own] {
                 counts.add(Type::Invoke);
                 counts.add(call.outcome);
             }
-
+            let is_informative = |error: String| custom.definition().is_informative(&error);
             self.has_read |= match &call.result {
-                None => {
-                    call.outcome == Type::Fail
-                        && call
-                            .error
-                            .is_some_and(|it| custom.definition().is_informative(&it))
-                }
+                None => call.outcome == Type::Fail && call.error.is_some_and(is_informative),
                 Some(answer) if is_write => {
                     *answer != call.value && (is_data(answer) || *answer == false)
                 }
@@ -131,20 +130,18 @@ impl Evidence {
         }
     }
 
-    /// What is missing, in a sentence.
-    fn missing(&self, model: &Model) -> Option<String> {
-        let Evidence {
-            all, reads, writes, ..
-        } = self;
-        Some(if all.invoked == 0 {
-            return None;
+    /// Withdraws a valid verdict that has no evidence.
+    pub(crate) fn apply(&self, model: &Model, report: &mut Report) {
+        let (all, reads, writes) = (&self.all, &self.reads, &self.writes);
+        let missing = if report.verdict != Verdict::Valid || all.invoked == 0 {
+            return;
         } else if all.ok == 0 {
             format!("no operation succeeded ({})", all.outcomes())
         } else if writes.invoked > 0 && writes.ok == 0 && writes.failed == writes.invoked {
             format!("nothing was written ({})", writes.outcomes())
         } else if self.has_read || (model.custom.is_some() && reads.invoked == 0) {
             // A user's model may need no reads, like a lock.
-            return None;
+            return;
         } else if reads.invoked == 0 {
             let names = model.operations.iter().filter(|it| it.is_read());
             let names: Vec<&str> = names.map(|it| it.names[0]).collect();
@@ -153,14 +150,7 @@ impl Evidence {
             format!("no read succeeded ({})", reads.outcomes())
         } else {
             "no read returned anything that was written".to_owned()
-        })
-    }
-
-    /// Withdraws a valid verdict that has no evidence.
-    pub(crate) fn apply(&self, model: &Model, report: &mut Report) {
-        let missing = self.missing(model);
-        if let Some(missing) = missing.filter(|_| report.verdict == Verdict::Valid) {
-            report.lacks_evidence(&missing);
-        }
+        };
+        report.lacks_evidence(&missing);
     }
 }

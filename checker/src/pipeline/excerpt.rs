@@ -18,33 +18,20 @@ use crate::history::{History, Op, Process, Type};
 use crate::model::Model;
 use crate::report::{Report, Verdict};
 
-/// The anomalies that an excerpt can prove.
-#[derive(Clone, Copy)]
-enum Provable {
-    All,
-    /// Those whose names begin with one of these.
-    Only(&'static [&'static str]),
-}
+/// The models that check an excerpt like a whole history.
+const STATELESS: [&str; 4] = ["bank", "unique-ids", "monotonic", "long-fork"];
 
-fn provable(model: &Model) -> Option<Provable> {
-    Some(Provable::Only(match model.name {
-        "bank" | "unique-ids" | "monotonic" | "long-fork" => {
-            return Some(Provable::All);
-        }
-        "fenced-lock" => &["held-twice", "token-", "fence-broken"],
-        "set-full" => &["duplicated"],
-        "log" | "log-strict" => &["inconsistent-offset", "duplicate", "order", "poll-order"],
-        "kafka" => &[
-            "inconsistent-offsets",
-            "duplicate",
-            "int-",
-            "G1c",
-            "precommitted-read",
-        ],
-        "etcd" => &["stale-revision", "duplicate-revision"],
-        "list-append" => &["G", "incompatible-order", "duplicate-elements", "internal"],
+/// For another model: the beginnings of the names of the anomalies that an excerpt can prove.
+fn provable(model: &Model) -> Option<&'static str> {
+    Some(match model.name {
+        "fenced-lock" => "held-twice token- fence-broken",
+        "set-full" => "duplicated",
+        "log" | "log-strict" => "inconsistent-offset duplicate order poll-order",
+        "kafka" => "inconsistent-offsets duplicate int- G1c precommitted-read",
+        "etcd" => "stale-revision duplicate-revision",
+        "list-append" => "G incompatible-order duplicate-elements internal",
         _ => return None,
-    }))
+    })
 }
 
 /// Checks a history as an excerpt. None if it is not one.
@@ -64,12 +51,12 @@ pub(super) fn check(
         report.figures.ops = whole.calls().map_or(0, |it| it.len() as u64);
         Some(report)
     };
-    let Some(provable) = provable(model) else {
+    if provable(model).is_none() && !STATELESS.contains(&model.name) {
         return unknown();
-    };
+    }
     let mut report = check(&whole);
-    if let Provable::Only(names) = provable {
-        let is_provable = |name: &str| names.iter().any(|it| name.starts_with(it));
+    if let Some(names) = provable(model) {
+        let is_provable = |name: &str| names.split(' ').any(|it| name.starts_with(it));
         report.anomalies.retain(|it| is_provable(&it.name));
         let worst = report.violations().next().cloned();
         let Some(worst) = worst.filter(|_| report.verdict == Verdict::Invalid) else {
@@ -94,11 +81,11 @@ pub(super) fn check(
 /// operations are left out, because their arguments are unknown. None if there are none of either.
 fn completed(history: &History, model: &Model) -> Option<History> {
     let mut processes = HashSet::new();
-    let rows = history.rows().enumerate();
-    let rows =
-        rows.filter(|(_, op)| op.process != Process::Nemesis && processes.insert(op.process));
-    let orphans = rows.filter(|(_, op)| op.type_ != Type::Invoke);
-    let orphans: Vec<usize> = orphans.map(|(row, _)| row).collect();
+    let is_orphan = |row: &usize| {
+        let op = history.row(*row);
+        op.process != Process::Nemesis && processes.insert(op.process) && op.type_ != Type::Invoke
+    };
+    let orphans: Vec<usize> = (0..history.len()).filter(is_orphan).collect();
     orphans.first()?;
     let is_kept = |row: &usize| {
         let op = history.op(*row);
@@ -113,11 +100,8 @@ fn completed(history: &History, model: &Model) -> Option<History> {
     Some(history.rebuilt(&mut rows, &mut |_, op: &mut Op| {
         if invocations > 0 {
             invocations -= 1;
-            op.value = if is_transaction(&op.value) {
-                as_invoked(&op.value)
-            } else {
-                Value::Null
-            };
+            let steps = is_transaction(&op.value).then(|| as_invoked(&op.value));
+            op.value = steps.unwrap_or_default();
             (op.type_, op.time, op.revision) = (Type::Invoke, start, None);
         }
         true

@@ -8,16 +8,22 @@ use serde_json::{Value, json};
 
 use super::ambiguity::SUGGESTED_INITIAL;
 use crate::history::entry::entries;
-use crate::history::mapping::accesses::may_have_held;
+use crate::history::mapping::accesses::{initial_values, may_have_held};
 use crate::history::{History, name};
 use crate::model::InitialHint;
-use crate::model::operation::is_read;
+use crate::model::operation::{is_read, list};
 use crate::model::options::Options;
 use crate::report::{Report, Verdict};
 use crate::sort::Sort;
 
 /// Longer histories are examined only if their counterexample reads an unwritten value.
 const OPS_MAX: usize = 100_000;
+
+/// True if some key has this value at first.
+pub(super) fn is_initial(value: &Value, options: &Options) -> bool {
+    initial_values(&options.initial).any(|it| it == value)
+        || (*value == "" && options.model.name == "kv")
+}
 
 /// Suggests an initial value if the first reads return one that nobody wrote.
 pub(super) fn suggest(history: &History, options: &Options, mut report: Report) -> Report {
@@ -30,41 +36,31 @@ pub(super) fn suggest(history: &History, options: &Options, mut report: Report) 
     {
         return report;
     }
-    let first = first_values(history);
-    let preset = first.iter().filter(|(_, value)| !value.is_null());
-    let preset: Vec<_> = preset.collect();
+    let mut preset = first_values(history);
+    let is_everywhere = preset.iter().all(|it| !it.1.is_null());
+    preset.retain(|it| !it.1.is_null());
     let Some((key, value)) = preset.first() else {
         return report;
     };
-    let is_everywhere = preset.len() == first.len();
-    let initial = if is_everywhere && first.iter().all(|(_, it)| it == value) {
-        value.clone()
-    } else if model.initial_hint == InitialHint::ByKey
-        || (is_everywhere && model.initial_hint == InitialHint::Eager)
-    {
-        let preset = preset.into_iter().cloned();
-        preset.map(|(key, value)| (name(key), value)).collect()
-    } else if !is_everywhere {
+    let mut again = options.without_proof();
+    again.initial = match (model.initial_hint, is_everywhere) {
+        (_, true) if preset.iter().all(|it| it.1 == *value) => value.clone(),
+        (InitialHint::ByKey, _) | (InitialHint::Eager, true) => {
+            preset.into_iter().map(|it| (name(it.0), it.1)).collect()
+        }
         // Other registers were empty at first, so this value cannot be an initial value.
-        return report;
-    } else {
-        report.notes.push(format!(
-            "the first reads return values that nobody wrote, such as {value} of key {key}: begin with an \
-             empty system"
-        ));
-        return report;
+        (_, false) => return report,
+        (_, true) => {
+            report.notes.push(format!(
+                "the first reads return values that nobody wrote, such as {value} of key {key}: begin with an empty system"
+            ));
+            return report;
+        }
     };
-    if model.accepts_initial(&initial).is_err() {
-        return report;
+    if model.accepts_initial(&again.initial).is_ok() {
+        let verdict = (model.check)(history, &again).map_or(Verdict::Unknown, |it| it.verdict);
+        report.details[SUGGESTED_INITIAL] = json!({"value": again.initial, "verdict": verdict});
     }
-    let again = Options {
-        initial: initial.clone(),
-        explain: false,
-        ..options.clone()
-    };
-    let verdict = (model.check)(history, &again).map(|report| report.verdict);
-    report.details[SUGGESTED_INITIAL] =
-        json!({"value": initial, "verdict": verdict.unwrap_or(Verdict::Unknown)});
     report
 }
 
@@ -89,10 +85,11 @@ fn has_unwritten_read(report: &Report) -> bool {
         return report.anomalies.iter().any(|it| it.name == "garbage-read");
     }
     let ops = report.counterexample.iter();
-    let accesses = ops.flat_map(|op| accesses(&op.f, Value::Null, &op.value, &op.value));
-    let (read, written): (Vec<_>, Vec<_>) = accesses.map(|it| (it.read, it.written)).unzip();
-    let mut read = read.iter().flatten().filter(|value| !value.is_null());
-    read.any(|value| !written.iter().flatten().any(|other| other == value))
+    let all: Vec<Access> = ops
+        .flat_map(|op| accesses(&op.f, &op.key, &op.value, &op.value))
+        .collect();
+    let mut read = all.iter().filter_map(|(_, read, _)| *read);
+    read.any(|value| !value.is_null() && all.iter().all(|(.., written)| *written != Some(value)))
 }
 
 #[derive(Default)]
@@ -118,18 +115,15 @@ fn first_values(history: &History) -> Vec<(Value, Value)> {
         {
             continue;
         }
-        for access in accesses(entry.f, value(entry.key), &argument, &answer) {
-            let key = keys.entry(access.key).or_default();
-            if let Some(value) = access.read.filter(|_| entry.is_ok()) {
-                key.read.push(([entry.invoked, entry.ended], value));
+        for (key, read, written) in accesses(entry.f, &value(entry.key), &argument, &answer) {
+            let key = keys.entry(key.clone()).or_default();
+            if let Some(value) = read.filter(|_| entry.is_ok()) {
+                key.read.push(([entry.invoked, entry.ended], value.clone()));
             }
-            if let Some(value) = access.written {
+            if let Some(value) = written {
                 // The value of a failed write is no initial value either: a read of it is the bug.
-                key.written.entry(value).or_insert(entry.invoked);
-                if entry.may_have_happened() {
-                    let first = key.replaced.get_or_insert(entry.ended);
-                    *first = entry.ended.min(*first);
-                }
+                key.written.entry(value.clone()).or_insert(entry.invoked);
+                key.replaced = Some(entry.ended.min(key.replaced.unwrap_or(u32::MAX)));
             }
         }
     }
@@ -147,45 +141,34 @@ fn first_values(history: &History) -> Vec<(Value, Value)> {
     initial
 }
 
-/// An operation on one key.
-struct Access {
-    key: Value,
-    read: Option<Value>,
-    written: Option<Value>,
-}
+/// An operation on one key: that key, the value that was read, and the value that was written.
+type Access<'a> = (&'a Value, Option<&'a Value>, Option<&'a Value>);
 
-fn accesses(f: &str, key: Value, argument: &Value, answer: &Value) -> Vec<Access> {
-    let access = |key, read: Option<&Value>, written: Option<&Value>| Access {
-        key,
-        read: read.cloned(),
-        written: written.cloned(),
+fn accesses<'a>(
+    f: &str,
+    key: &'a Value,
+    argument: &'a Value,
+    answer: &'a Value,
+) -> Vec<Access<'a>> {
+    let of_step = |step: &'a Value| match step.get(2) {
+        value if is_read(step) => (&step[1], value, None),
+        value => (&step[1], None, value),
     };
-    match f {
-        "read" | "r" => vec![access(key, Some(answer), None)],
+    let (read, written) = match f {
+        "read" | "r" => (Some(answer), None),
         "write" | "w" | "delete" | "add" | "inc" | "increment" | "dec" | "decrement"
-        | "add-and-get" => {
-            vec![access(key, None, Some(argument))]
-        }
-        "swap" => vec![access(key, Some(answer), Some(argument))],
-        "cas" => vec![access(
-            key,
+        | "add-and-get" => (None, Some(argument)),
+        "swap" => (Some(answer), Some(argument)),
+        "cas" => (
             argument.get(0).filter(|_| *answer != false),
             argument.get(1),
-        )],
+        ),
         "txn" => {
-            let steps = answer.as_array().or(argument.as_array());
-            let step = |step: &Value| {
-                let (key, value) = (step[1].clone(), step.get(2));
-                if is_read(step) {
-                    access(key, value, None)
-                } else {
-                    access(key, None, value)
-                }
-            };
+            let steps = list(if answer.is_array() { answer } else { argument }).iter();
             // A predicate read returns rows, not the value of a key.
-            let steps = steps.into_iter().flatten().filter(|it| it[0] != "rp");
-            steps.map(step).collect()
+            return steps.filter(|it| it[0] != "rp").map(of_step).collect();
         }
-        _ => Vec::new(),
-    }
+        _ => return Vec::new(),
+    };
+    vec![(key, read, written)]
 }

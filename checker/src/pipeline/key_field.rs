@@ -9,12 +9,13 @@ use std::time::Instant;
 use hashbrown::{HashMap, HashSet};
 use serde_json::Value;
 
-use super::ambiguity::{self, Ambiguity, Proof, Reason, is_decided};
-use super::key_words::Words;
+use super::ambiguity::{Ambiguity, Proof, Reading, Reason, is_decided};
+use super::conventions::{is_of_registers, reads_values};
+use super::key_words;
 use crate::history::ambiguity::{ADVICE, field_lines, quoted};
-use crate::history::mapping::accesses::{invocations, kinds, splits_a_key, written_value};
+use crate::history::mapping::accesses::initial_values;
 use crate::history::mapping::{Kind, is_explained, is_named_like_a_key};
-use crate::history::{History, NODE_FIELDS, Type, ValueId, name};
+use crate::history::{History, NODE_FIELDS, Type, ValueId};
 use crate::model::options::Options;
 use crate::report::{Report, Verdict};
 
@@ -26,101 +27,68 @@ const ENOUGH: usize = 8;
 
 /// Checks a history again with unknown fields as parts of its keys.
 pub(super) fn settle(history: &History, options: &Options, report: Report) -> Report {
-    let spans_registers =
-        history.origin().is_free_form && is_of_registers(options) && options.model.spans_keys;
-    if !is_decided(&report)
-        || !(options.by_key || spans_registers)
-        || history.ignored_fields().next().is_none()
-    {
+    let (model, is_free_form) = (options.model, history.origin().is_free_form);
+    let spans_registers = is_free_form && is_of_registers(model.name) && model.spans_keys;
+    let has_fields = history.ignored_fields().next().is_some();
+    if !(is_decided(&report) && has_fields && (options.by_key || spans_registers)) {
         return report;
     }
-    let options = &options.without_proof();
-    let started = Instant::now();
+    let (options, started) = (&options.without_proof(), Instant::now());
     let check = |keyed: &History, _| {
-        let report = (options.model.check)(keyed, &options.remaining_since(started));
-        report.unwrap_or_else(|reason| Report::unknown(options.model.name, reason))
+        let report = (model.check)(keyed, &options.remaining_since(started));
+        report.unwrap_or_else(|reason| Report::unknown(model.name, reason))
     };
     let is_invalid = report.verdict == Verdict::Invalid;
-    let words = std::iter::once_with(|| is_invalid.then(|| words(history, options)));
-    let found = whole_fields(history, options, is_invalid)
-        .into_iter()
-        .chain(words.flatten().flatten());
-    ambiguity::settle(history, report, found, &check)
-}
-
-fn is_of_registers(options: &Options) -> bool {
-    matches!(options.model.name, "register" | "kv")
-}
-
-/// True if each read returns the value of one write.
-fn reads_values(history: &History, options: &Options) -> bool {
-    is_of_registers(options) && !history.functions().iter().any(|f| f.ends_with("append"))
-}
-
-fn whole_fields<'a>(
-    history: &'a History,
-    options: &Options,
-    is_invalid: bool,
-) -> Vec<Ambiguity<'a>> {
-    let is_free_form = history.origin().is_free_form;
-    let has_keys = history.key_column().iter().any(|key| !key.is_null());
-    let reads_values = reads_values(history, options);
-    let is_suspect = |field: &&str| {
-        let is_named = is_named_like_a_key(field);
-        if !is_free_form && (!has_keys || !(is_named || reads_values)) {
-            return !has_keys && (is_invalid || is_named) && !names_the_nodes(history, field);
-        }
-        let is_id = !has_keys && field.eq_ignore_ascii_case("id");
-        if is_explained(field)
-            || names_the_nodes(history, field)
-            || !(is_invalid || is_named || is_id || reads_values)
-        {
-            return false;
-        }
-        let column = history.ignored_column(field);
-        if !splits_a_key(history, &column) {
-            return false;
-        }
-        let has_usual_name = || match (is_named, has_keys) {
-            (true, false) => true,
-            _ => (is_named || is_id) && !is_counter(history, &column) && repeats(history, &column),
-        };
-        if !is_invalid && has_usual_name() {
-            return true;
-        }
-        let fits = || {
-            let agreement = Agreement::of(history, &column, &options.initial);
-            if is_invalid {
-                agreement.allows_key(has_keys)
-            } else {
-                agreement.suggests_key(has_keys)
-            }
-        };
-        let is_possible = if reads_values { fits() } else { is_invalid };
-        is_possible && (is_named || repeats(history, &column))
-    };
+    let is_suspect = |field: &&str| may_be_key(history, options, field, is_invalid);
     let suspects: Vec<&str> = history.ignored_fields().filter(is_suspect).collect();
     let joins = is_free_form && is_invalid;
-    let ambiguity = |fields: Vec<&'a str>| {
-        let note = (joins && fields == suspects[..1]).then(|| {
-            format!(
-                "the history is also invalid if the field {:?} is a part of the key, but this proof assumes that it is not",
-                fields[0]
-            )
-        });
-        Ambiguity {
-            counts: if is_free_form { |_| true } else { is_decided },
-            proof: Proof::Own(note),
-            ..Ambiguity::new(reason(history, &fields), move || {
-                let columns = fields.iter().map(|it| history.ignored_column(it));
-                Some(keyed(history, columns))
-            })
-        }
+    let whole = combinations(&suspects, joins).into_iter().map(|fields| {
+        let columns = fields.iter().map(|it| history.ignored_column(it));
+        Reading::new(reason(history, &fields), keyed(history, columns))
+    });
+    let may_be_word = joins && !has_keys(history) && reads_values(model.name, history);
+    let words = may_be_word.then(|| words(history, &options.initial));
+    let note = suspects.first().filter(|_| joins).map(|field| {
+        format!("the history is also invalid if the field {field:?} is a part of the key, but this proof assumes that it is not")
+    });
+    let mut ambiguity = Ambiguity::of(whole.chain(words.into_iter().flatten()));
+    if !is_free_form {
+        ambiguity.counts = is_decided;
+    }
+    ambiguity
+        .with_proof(Proof::Own(note))
+        .settle(history, report, &check)
+}
+
+fn has_keys(history: &History) -> bool {
+    history.key_column().iter().any(|key| !key.is_null())
+}
+
+/// True if the verdict must also hold with an unknown field as a part of the key.
+fn may_be_key(history: &History, options: &Options, field: &str, is_invalid: bool) -> bool {
+    let (has_keys, is_named) = (has_keys(history), is_named_like_a_key(field));
+    let reads_values = reads_values(options.model.name, history);
+    if !history.origin().is_free_form && (!has_keys || !(is_named || reads_values)) {
+        return !has_keys && (is_invalid || is_named) && !names_the_nodes(history, field);
+    }
+    let is_id = !has_keys && field.eq_ignore_ascii_case("id");
+    let has_reason = is_invalid || is_named || is_id || reads_values;
+    if !has_reason || is_explained(field) || names_the_nodes(history, field) {
+        return false;
+    }
+    let column = &history.ignored_column(field);
+    let has_usual_name = || match (is_named, has_keys) {
+        (true, false) => true,
+        _ => (is_named || is_id) && !is_counter(history, column) && repeats(history, column),
     };
-    combinations(&suspects, joins)
-        .into_iter()
-        .map(ambiguity)
-        .collect()
+    let agreement = || Agreement::of(history, column, &options.initial);
+    let fits = || match (reads_values, is_invalid) {
+        (false, _) => is_invalid,
+        (true, true) => agreement().allows_key(has_keys),
+        (true, false) => agreement().suggests_key(has_keys),
+    };
+    history.splits_a_key(column)
+        && ((!is_invalid && has_usual_name()) || (fits() && (is_named || repeats(history, column))))
 }
 
 /// Each field alone. With `joins`, also all together, and all but one, which may only seem to be a part of the key.
@@ -136,17 +104,13 @@ fn combinations<'a>(fields: &[&'a str], joins: bool) -> Vec<Vec<&'a str>> {
 }
 
 /// The words of unknown fields, such as URLs or requests, that may remove a violation as the key.
-fn words<'a>(history: &'a History, options: &Options) -> Vec<Ambiguity<'a>> {
-    let has_keys = history.key_column().iter().any(|key| !key.is_null());
-    if has_keys || !history.origin().is_free_form || !reads_values(history, options) {
-        return Vec::new();
-    }
+fn words<'a>(history: &'a History, initial: &'a Value) -> impl Iterator<Item = Reading<'a>> {
     let fits = |(_, column): &(&str, Vec<ValueId>)| {
-        splits_a_key(history, column)
+        history.splits_a_key(column)
             && repeats(history, column)
-            && Agreement::of(history, column, &options.initial).allows_key(false)
+            && Agreement::of(history, column, initial).allows_key(false)
     };
-    let ambiguity = |(field, column): (&str, Vec<ValueId>)| {
+    let reading = |(field, column): (&str, Vec<ValueId>)| {
         let reason = Reason {
             text: format!(
                 "the history has no keys, and the verdict depends on whether a word in the unknown field {field:?} is one: in a \
@@ -155,52 +119,29 @@ fn words<'a>(history: &'a History, options: &Options) -> Vec<Ambiguity<'a>> {
             lines: field_lines(field, &["ignore"]),
             detail: Some((POSSIBLE_KEYS, [field].into())),
         };
-        Ambiguity::new(reason, move || Some(keyed(history, [column.clone()])))
+        Reading::new(reason, keyed(history, [column]))
     };
-    Words::of(history)
-        .possible_keys()
-        .filter(fits)
-        .map(ambiguity)
-        .collect()
+    key_words::possible_keys(history).filter(fits).map(reading)
 }
 
 fn reason(history: &History, fields: &[&str]) -> Reason {
-    let field = fields[0];
-    let named = history
-        .origin()
-        .fields
-        .iter()
-        .filter(|it| it.1 == Some("key"));
-    let mut parts: Vec<&str> = fields
-        .iter()
-        .copied()
-        .chain(named.map(|it| &*it.0))
-        .collect();
+    let (field, mut parts) = (fields[0], fields.to_vec());
+    parts.extend(history.fields_with("key"));
     // Jepsen's ops and copies have no list of their fields.
-    if parts.len() == fields.len() && history.key_column().iter().any(|key| !key.is_null()) {
+    if parts.len() == fields.len() && has_keys(history) {
         parts.push("key");
     }
-    let example = history
-        .ignored_column(field)
-        .into_iter()
-        .find(|it| !it.is_null());
-    let text = format!(
-        "the field {field:?} is unknown, and the verdict depends on whether its values, such as {}, are {}: use --field \
-         key={}, or --field ignore={field}, or {ADVICE}",
-        quoted(&name(history.values().value(example.unwrap_or_default()))),
-        if parts.len() > 1 {
-            "a part of the key"
-        } else {
-            "the key"
-        },
-        parts.join(",key="),
-    );
-    let lines = fields
-        .iter()
-        .flat_map(|it| field_lines(it, &["key", "ignore"]));
+    let mut values = history.ignored_column(field).into_iter();
+    let example = quoted(&history.text(values.find(|it| !it.is_null()).unwrap_or_default()));
+    let share = if parts.len() > 1 { "a part of " } else { "" };
+    let lines = |field: &&str| field_lines(field, &["key", "ignore"]);
     Reason {
-        text,
-        lines: lines.collect(),
+        text: format!(
+            "the field {field:?} is unknown, and the verdict depends on whether its values, such as {example}, are {share}the key: \
+             use --field key={}, or --field ignore={field}, or {ADVICE}",
+            parts.join(",key="),
+        ),
+        lines: fields.iter().flat_map(lines).collect(),
         detail: Some((POSSIBLE_KEYS, fields.into())),
     }
 }
@@ -212,23 +153,18 @@ fn keyed(history: &History, columns: impl IntoIterator<Item = Vec<ValueId>>) -> 
     for column in columns {
         let mut keys = HashMap::new();
         for call in calls.iter() {
-            let rows = [
-                call.invoke as usize,
-                call.completion().unwrap_or(call.invoke as usize),
-            ];
-            let part = Some(column[rows[0]]).filter(|it| !it.is_null());
-            let key = keyed.key_column()[rows[0]];
-            let key = *keys.entry((key, part)).or_insert_with(|| match part {
-                Some(part) if key.is_null() => part,
-                Some(part) => {
+            let row = call.invoke as usize;
+            let [key, part] = [keyed.key_column()[row], column[row]];
+            let join = || match (key, part) {
+                (only, ValueId::NULL) | (ValueId::NULL, only) => only,
+                _ => {
                     let pair = [key, part].map(|it| keyed.values().value(it));
-                    keyed.values_mut().intern(&pair.into_iter().collect())
+                    keyed.values_mut().intern(&pair.into())
                 }
-                None => key,
-            });
-            for row in rows {
-                keyed.set_key(row, key);
-            }
+            };
+            let key = *keys.entry((key, part)).or_insert_with(join);
+            keyed.set_key(row, key);
+            keyed.set_key(call.completion().unwrap_or(row), key);
         }
     }
     keyed
@@ -236,26 +172,26 @@ fn keyed(history: &History, columns: impl IntoIterator<Item = Vec<ValueId>>) -> 
 
 /// True if a field has another name for `node`, and no operation has a node that differs from it.
 fn names_the_nodes(history: &History, field: &str) -> bool {
-    if !NODE_FIELDS.contains(&field) {
-        return false;
+    NODE_FIELDS.contains(&field) && {
+        let (column, text) = (history.ignored_column(field), |it| history.text(it));
+        let mut named = history
+            .rows_of(Type::Invoke)
+            .filter(|&row| !column[row].is_null());
+        named.all(|row| history.node(row).map(text) == Some(text(column[row])))
     }
-    let column = history.ignored_column(field);
-    let text = |value| name(history.values().value(value));
-    invocations(history)
-        .filter(|&row| !column[row].is_null())
-        .all(|row| history.node(row).map(text) == Some(text(column[row])))
 }
 
 /// False for the IDs of operations.
 fn repeats(history: &History, column: &[ValueId]) -> bool {
     let mut seen = HashSet::new();
-    invocations(history).any(|row| !column[row].is_null() && !seen.insert(column[row]))
+    let mut rows = history.rows_of(Type::Invoke);
+    rows.any(|row| !column[row].is_null() && !seen.insert(column[row]))
 }
 
 /// True if the numbers in a field grow within each client, as when it counts its requests.
 fn is_counter(history: &History, column: &[ValueId]) -> bool {
     let mut last = HashMap::new();
-    invocations(history).all(|row| {
+    history.rows_of(Type::Invoke).all(|row| {
         let number = column[row].small_integer();
         last.insert(history.process_column()[row], number).flatten() < number
     })
@@ -280,12 +216,9 @@ struct Agreement {
 
 impl Agreement {
     fn of(history: &History, column: &[ValueId], initial: &Value) -> Self {
-        let kinds = kinds(history);
-        let by_key = initial.as_object().into_iter().flat_map(|it| it.values());
-        let initial: HashSet<ValueId> = by_key
-            .chain([initial])
-            .filter_map(|it| history.values().find(it))
-            .collect();
+        let kinds = history.by_function(Kind::of);
+        let find = |value| history.values().find(value);
+        let initial: HashSet<ValueId> = initial_values(initial).filter_map(find).collect();
         let mut agreement = Agreement::default();
         let mut current = HashMap::new();
         let mut written = HashSet::new();
@@ -293,11 +226,10 @@ impl Agreement {
             let kind = kinds[history.function_of(row)];
             if op.type_ == Type::Invoke {
                 let part = column[row];
-                agreement.varies_in_a_client |= current
-                    .insert(op.process, part)
-                    .is_some_and(|it| it != part);
+                let before = current.insert(op.process, part);
+                agreement.varies_in_a_client |= before.is_some_and(|it| it != part);
                 if kind != Kind::Read {
-                    let value = written_value(history, kind, op.value);
+                    let value = history.written_value(kind, op.value);
                     written.extend([(op.key, value, None), (op.key, value, Some(part))]);
                     agreement.objects.insert((op.key, part));
                     *agreement.writes.entry(part).or_default() += 1;
@@ -327,12 +259,8 @@ impl Agreement {
     /// new in each write of a key.
     fn allows_key(&self, has_keys: bool) -> bool {
         // A write that fails gets no version.
-        let writes: usize = self
-            .writes
-            .iter()
-            .filter(|it| !it.0.is_null())
-            .map(|it| it.1)
-            .sum();
+        let versions = self.writes.iter().filter(|it| !it.0.is_null());
+        let writes: usize = versions.map(|it| it.1).sum();
         let objects = self.objects.iter().filter(|it| !it.1.is_null()).count();
         let is_version = has_keys && self.writes.len() >= ENOUGH && objects == writes;
         self.different == 0 && !is_version
@@ -342,10 +270,8 @@ impl Agreement {
     fn suggests_key(&self, has_keys: bool) -> bool {
         let writes: usize = self.writes.values().sum();
         // A field that hardly varies agrees by chance.
-        let is_spread = self
-            .writes
-            .iter()
-            .all(|(part, count)| !part.is_null() && 3 * count <= 2 * writes);
+        let mut counts = self.writes.iter();
+        let is_spread = counts.all(|(part, count)| !part.is_null() && 3 * count <= 2 * writes);
         let is_rare =
             self.different == 1 || (self.different > 1 && self.same >= ENOUGH * self.different);
         is_rare

@@ -7,40 +7,32 @@ use serde_json::{Value, json};
 
 use super::ambiguity::Reason;
 use super::booleans::answer_lines;
-use crate::history::{Call, History, NODE_FIELDS, Outcome, Process, Type, ValueId};
+use crate::history::mapping::accesses::initial_values;
+use crate::history::{Call, History, NODE_FIELDS, Outcome, Process, Row, Type};
 use crate::model::confirmation::{changes, kind};
-use crate::model::{Answers, Model, Operation};
+use crate::model::{Answers, Format, Model, Operation};
 
 /// True if an operation has read a value from a key. Otherwise the real keys or answers may be in
 /// an unknown field.
 pub(crate) fn has_key_and_answer(model: &Model, history: &History) -> bool {
-    let mut completions = history.rows().filter(|op| op.type_ == Type::Ok);
-    history.rows().any(|op| !op.key.is_null())
-        && completions.any(|op| {
-            let Some(operation) = model.operation(op.f).filter(|it| it.answer.has_data()) else {
-                return false;
-            };
-            let answer = history.values().value(op.value);
-            let data = operation.answer.data(&answer, true);
-            data.iter().any(|datum| !datum.is_null())
+    let has_answer = |row: usize| {
+        let format = model.operation(history.row(row).f).map(|it| it.answer);
+        format.filter(Format::has_data).is_some_and(|format| {
+            let answer = history.value_at(row);
+            format.data(&answer, true).iter().any(|it| !it.is_null())
         })
+    };
+    history.rows().any(|op| !op.key.is_null()) && history.rows_of(Type::Ok).any(has_answer)
 }
 
 /// The reason for an unknown verdict if no write has a value.
 pub(super) fn nothing_written(model: &Model, history: &History) -> Option<Reason> {
-    let writes = of_functions(model, history, |it| it.argument.has_data());
-    if !writes.contains(&true) {
-        return None;
-    }
-    let mut count = 0;
-    for row in client_rows(history) {
-        if !writes[history.function_of(row)] {
-            continue;
-        }
-        if history.value_column()[row] != ValueId::NULL {
-            return None;
-        }
-        count += usize::from(history.row(row).type_ == Type::Invoke);
+    let has_data = |f: &str| model.operation(f).is_some_and(|it| it.argument.has_data());
+    let (is_write, mut count) = (history.by_function(has_data), 0);
+    is_write.contains(&true).then_some(())?;
+    for (_, op) in client_ops(history).filter(|it| is_write[history.function_of(it.0)]) {
+        op.value.is_null().then_some(())?;
+        count += usize::from(op.type_ == Type::Invoke);
     }
     let ignored = ignored_fields(history);
     let reason = format!("none of the {count} operations that write has a value{ignored}");
@@ -110,67 +102,47 @@ fn type_mismatch(model: &Model, history: &History, initial: &Value) -> Option<Re
     let operations = model.operations_of(history);
     let mut written: Vec<(&str, Value)> = Vec::new();
     let mut read: Vec<(&str, Value)> = Vec::new();
-    let by_key = initial.as_object().into_iter().flat_map(|it| it.values());
-    written.extend(
-        by_key
-            .chain([initial])
-            .filter_map(|it| Some((kind(it)?, it.clone()))),
-    );
-    for row in client_rows(history) {
-        let Some(operation) = operations[history.function_of(row)] else {
-            continue;
-        };
-        let op = history.row(row);
-        let (format, known) = match op.type_ {
-            Type::Invoke if operation.argument.has_data() => (operation.argument, &mut written),
-            Type::Ok if operation.answer.has_data() => (operation.answer, &mut read),
+    written.extend(initial_values(initial).filter_map(|it| Some((kind(it)?, it.clone()))));
+    let has = |known: &[(&str, Value)], kind: &str| known.iter().any(|it| it.0 == kind);
+    for (row, op) in client_ops(history) {
+        let (format, known) = match (op.type_, operations[history.function_of(row)]) {
+            (Type::Invoke, Some(it)) if it.argument.has_data() => (it.argument, &mut written),
+            (Type::Ok, Some(it)) if it.answer.has_data() => (it.answer, &mut read),
             _ => continue,
         };
-        for datum in format.data(&history.values().value(op.value), op.type_ == Type::Ok) {
-            let Some(kind) = kind(datum) else { continue };
-            if known.iter().all(|(other, _)| *other != kind) {
-                known.push((kind, datum.clone()));
-            }
+        for datum in format.data(&history.value_at(row), op.type_ == Type::Ok) {
+            let new = kind(datum).filter(|it| !has(known, it));
+            known.extend(new.map(|it| (it, datum.clone())));
         }
-        if read
-            .iter()
-            .any(|(kind, _)| written.iter().any(|(other, _)| other == kind))
-        {
+        if read.iter().any(|it| has(&written, it.0)) {
             return None;
         }
     }
-    let (Some((wrote, example)), Some((answered, other))) = (written.first(), read.first()) else {
-        let ignored = ignored_fields(history);
-        let may_answer_elsewhere = |row: usize| {
-            let op = history.row(row);
-            // Names with a question mark are flags.
-            let mut fields = history
-                .ignored_fields()
-                .filter(|it| !it.ends_with('?') && !NODE_FIELDS.contains(it));
-            op.type_ == Type::Ok && fields.any(|it| history.has_ignored_field(it, row as u32))
-        };
-        let is_suspicious = !written.is_empty()
-            && !history.origin().is_free_form
-            && client_rows(history).any(may_answer_elsewhere);
-        return is_suspicious.then(|| {
-            Reason::new(
-                format!("no operation has read a value{ignored}"),
-                Vec::new(),
-            )
-        });
+    let (wrote, example) = written.first()?;
+    let Some((answered, other)) = read.first() else {
+        return answers_elsewhere(history);
     };
-    let reason = format!(
+    let mut reason = Reason::from(format!(
         "clients wrote {wrote}, such as {example}, and read only {answered}, such as {other}: record what is read in the form \
          in which it was written"
-    );
-    Some(if example.is_i64() && other.is_string() {
-        Reason::new(
-            format!("{reason}, or write `numbers: text` in a mapping"),
-            vec![numbers_as_text()],
-        )
-    } else {
-        reason.into()
-    })
+    ));
+    if example.is_i64() && other.is_string() {
+        reason.text += ", or write `numbers: text` in a mapping";
+        reason.lines.push(numbers_as_text());
+    }
+    Some(reason)
+}
+
+/// Detects an unknown field in the completions of Jepsen's ops, of which none has read a value.
+fn answers_elsewhere(history: &History) -> Option<Reason> {
+    let may_have_answers = |field: &str| {
+        let mut completions = history.rows_of(Type::Ok);
+        // Names with a question mark are flags.
+        !(field.ends_with('?') || NODE_FIELDS.contains(&field))
+            && completions.any(|row| history.has_ignored_field(field, row as u32))
+    };
+    (!history.origin().is_free_form && history.ignored_fields().any(may_have_answers))
+        .then(|| format!("no operation has read a value{}", ignored_fields(history)).into())
 }
 
 /// The line of a mapping for numbers that come back as text.
@@ -179,22 +151,17 @@ pub(super) fn numbers_as_text() -> Value {
 }
 
 fn ignored_fields(history: &History) -> String {
-    match history.ignored_fields().collect::<Vec<_>>().as_slice() {
+    match &history.ignored_fields().collect::<Vec<_>>()[..] {
         [] => String::new(),
-        fields => format!(
+        all => format!(
             "; the fields {} are not known: expected \"value\"",
-            fields.join(", ")
+            all.join(", ")
         ),
     }
 }
 
-fn client_rows(history: &History) -> impl Iterator<Item = usize> {
-    let processes = history.process_column().iter().enumerate();
-    let clients = processes.filter(|(_, process)| **process != Process::NEMESIS);
-    clients.map(|(row, _)| row)
-}
-
-fn of_functions(model: &Model, history: &History, has: impl Fn(&Operation) -> bool) -> Vec<bool> {
-    let operations = model.operations_of(history).into_iter();
-    operations.map(|it| it.is_some_and(&has)).collect()
+/// The ops of clients, with their rows.
+fn client_ops(history: &History) -> impl Iterator<Item = (usize, Row<'_>)> {
+    let ops = history.rows().enumerate();
+    ops.filter(|it| it.1.process != Process::Nemesis)
 }

@@ -11,7 +11,6 @@
 //! 6. An [`excerpt`] is checked again for the anomalies that it can prove.
 //! 7. [`blame`] names the [`culprit`] of a violation.
 //! 8. All this is repeated for the other readings of each [`ambiguity`] that the [`DETECTORS`] find.
-//! 9. If the recorded times are uncertain, [`narrowing`] repeats all this with shorter intervals.
 //!
 //! Before them, [`choice`] picks a model if none was named, and [`spelling`] gives operations its names.
 //! After them, [`sources`] relates the report to the user's file.
@@ -28,7 +27,7 @@ mod initial;
 mod key_field;
 mod key_words;
 pub(crate) mod misread;
-pub(crate) mod narrowing;
+mod narrowing;
 pub(crate) mod questions;
 mod recording;
 pub(crate) mod sources;
@@ -41,16 +40,15 @@ use serde_json::Value;
 
 use crate::blame;
 use crate::history::{Extent, History};
-use crate::model::Model;
 use crate::model::link::Custom;
 use crate::model::options::Options;
 use crate::model::survey::{self, Survey};
+use crate::model::{Model, Operation};
 use crate::report::{Report, Verdict};
-use ambiguity::{Detector, MAPPING_LINES, withdraw};
-use evidence::Evidence;
+use ambiguity::{Detector, MAPPING_LINES, Reason};
 
 /// The readings of each are checked with all before it.
-const DETECTORS: [Detector; 9] = [
+const DETECTORS: [Detector; 10] = [
     recording::unchecked,
     recording::ties,
     recording::rounding,
@@ -60,11 +58,11 @@ const DETECTORS: [Detector; 9] = [
     key_words::spellings,
     value_field::spellings,
     questions::placeholders,
+    narrowing::times,
 ];
 
-/// Checks a history with its times as recorded.
-fn check(history: &History, options: &Options) -> Report {
-    let history = spelling::apply(&options.model, history);
+pub(crate) fn check(history: &History, options: &Options) -> Report {
+    let history = spelling::apply(&[options.model], history);
     let mut report = ambiguity::check(&history, options, &DETECTORS, &check_reading);
     initial::add_note(&mut report);
     report
@@ -75,23 +73,20 @@ pub(crate) const WITHOUT_A_MODEL: [Detector; 2] = [recording::unchecked, questio
 
 /// Checks one reading of a history.
 fn check_reading(history: &History, options: &Options) -> Report {
-    let mut report = match options.model.custom {
+    let model = options.model;
+    let mut report = match model.custom {
         Some(_) => check_custom(history, options),
         None => check_built_in(history, options),
     };
     // A user's check words its own findings.
-    if options
-        .model
-        .with_custom(|it| matches!(it, Custom::Inspection(_)))
-        != Some(true)
-    {
+    if model.with_custom(|it| matches!(it, Custom::Inspection(_))) != Some(true) {
         blame::add(&mut report);
     }
     report
 }
 
 fn check_built_in(history: &History, options: &Options) -> Report {
-    let is_implied = |other: &&Model| history.functions().iter().any(|f| other.understands(f));
+    let is_implied = |other: &&Model| history.has_function(|f| other.understands(f));
     let implied = options.model.defers_to.filter(is_implied);
     let model = implied.map_or(options.model, |it| options.with_model(*it).model);
     if let Err(reason) = model.accepts_initial(&options.initial) {
@@ -116,10 +111,7 @@ fn check_built_in(history: &History, options: &Options) -> Report {
             };
             check_completed(history, unknown_argument, &options)
         };
-        let others_answer = || answers::are_given(&history, &model);
-        booleans::check_deletes(&history, &model, &others_answer, &|it| {
-            answers::check(it, &model, &check)
-        })
+        answers::check(&history, &model, &check)
     };
     let report = check_paired(history);
     // A history whose ops cannot be paired has no verdict, and no count of operations.
@@ -133,19 +125,11 @@ fn check_built_in(history: &History, options: &Options) -> Report {
 fn check_custom(history: &History, options: &Options) -> Report {
     let model = options.model;
     let (history, _) = conventions::apply(&model, history);
-    let options = Options {
-        by_key: options.by_key && !model.spans_keys,
-        ..options.clone()
-    };
+    let mut options = options.clone();
+    options.by_key &= !model.spans_keys;
     let report = check_model(&history, &options);
     let mut report = report.unwrap_or_else(|reason| Report::unknown(model.name, reason));
-
-    if history.extent == Extent::Whole {
-        let mut evidence = Evidence::default();
-        evidence.add(&model, &history, &Value::Null);
-
-        evidence.apply(&model, &mut report);
-    }
+    evidence::require(&model, &history, &Value::Null, &mut report);
     if history.origin().is_free_form {
         report = key_field::settle(&history, &options, report);
     }
@@ -162,15 +146,11 @@ fn check_completed(history: &History, unknown_argument: Option<u32>, options: &O
         && !history.origin().stated.has_numbers_as_text
     {
         // Such a history is invalid as it is, so a violation with numbers is one in both readings.
-        let mut other = check_completed(
-            &conventions::with_numbers(history),
-            unknown_argument,
-            &options(),
-        );
+        let converted = conventions::with_numbers(history);
+        let mut other = check_completed(&converted, unknown_argument, &options());
         if other.verdict == Verdict::Invalid {
-            other
-                .notes
-                .push("the proof takes a text that spells a number as that number".into());
+            let note = "the proof takes a text that spells a number as that number";
+            other.notes.push(note.into());
             return other;
         }
     }
@@ -196,17 +176,13 @@ fn check_completed(history: &History, unknown_argument: Option<u32>, options: &O
             let index = history.index(row as usize);
             let reason =
                 format!("op {index} may have written any value: it has no argument and no answer");
-            return withdraw(report, reason.into());
+            return Reason::from(reason).withdraw(report);
         }
     }
     if history.extent != Extent::Whole {
         return report;
     }
-    if report.verdict == Verdict::Valid {
-        let mut evidence = Evidence::default();
-        evidence.add(&model, history, &options().initial);
-        evidence.apply(&model, &mut report);
-    }
+    evidence::require(&model, history, &options().initial, &mut report);
     let report = key_field::settle(history, &options(), report);
     initial::suggest(history, &options(), report)
 }
@@ -229,7 +205,7 @@ fn check_strictly(history: &History, options: &Options) -> Report {
         is_invalid.then(|| misread::false_alarm(&model, history, &options.initial))?
     });
     match misread {
-        Some(reason) => withdraw(report, reason),
+        Some(reason) => reason.withdraw(report),
         None => report,
     }
 }
@@ -239,13 +215,9 @@ fn check_strictly(history: &History, options: &Options) -> Report {
 fn may_not_understand(model: &Model, history: &History) -> bool {
     let refusal = Value::Bool(false);
     let has_false = history.values().find(&refusal).is_some();
-    let mut functions = history.functions().iter();
-    !functions.all(|f| {
-        let operation = model.operation(f);
-        let is_refused =
-            operation.is_some_and(|it| it.answer.is_ignored() || !it.answer.accepts(&refusal));
-        model.understands(f) && !(has_false && is_refused)
-    })
+    let rejects = |it: &Operation| it.answer.is_ignored() || !it.answer.accepts(&refusal);
+    let is_refused = |f: &str| has_false && model.operation(f).is_some_and(rejects);
+    history.has_function(|f| !model.understands(f) || is_refused(f))
 }
 
 /// Runs the model's check, at a weaker level if only the order within each process is known.
@@ -261,13 +233,12 @@ fn check_model(history: &History, options: &Options) -> Result<Report, String> {
     }
     let level = options.transactions.level;
     options.transactions.level = level.without_real_time();
-    let mut report = (model.check)(history, &options)?;
+    let report = (model.check)(history, &options)?;
     let decided = options.transactions.level;
     if model.has_levels() && decided != level && report.verdict == Verdict::Valid {
-        report.verdict = Verdict::Unknown;
-        report.reason = Some(format!(
+        return Ok(report.without_verdict(format!(
             "{decided} holds; {level} needs to know which operations overlapped, and {why}"
-        ));
+        )));
     }
     Ok(report)
 }

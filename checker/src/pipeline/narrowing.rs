@@ -3,7 +3,7 @@
 //! # Definition
 //!
 //! An invocation recorded at `t` happened in `[t, t + u]`, and a completion in `[t - u, t]`, where
-//! `u` is the [`Uncertainty`] at `t`. So the recorded history is the *widened* one. The *narrowed*
+//! `u` is the [`Uncertainty`](crate::Uncertainty) at `t`. So the recorded history is the *widened* one. The *narrowed*
 //! history has each invocation at its latest time and each completion at its earliest, both within
 //! the recorded interval. The verdict is invalid if the widened history is invalid, valid if both
 //! are valid, and unknown otherwise.
@@ -31,52 +31,40 @@
 //! The proof has one exception: `set-full` tells a lost element from a stale one by the read that
 //! began last. Of two reads that began within the uncertainty, either may count as the last.
 
-use std::cell::Cell;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use hashbrown::HashMap;
 
-use super::ambiguity::{self, Ambiguity, Reason};
+use super::ambiguity::{Ambiguity, Case, Objection, Reading, Reason};
 use crate::history::{Call, History, Outcome};
-use crate::model::options::{Options, Uncertainty};
-use crate::report::{Report, Verdict};
+use crate::model::link::Custom;
+use crate::model::options::Options;
+use crate::report::Verdict;
 use crate::sort::Sort;
 
-/// Checks the recorded history, and the narrowed one if the verdict depends on it.
-pub(crate) fn check(history: &History, options: &Options) -> Report {
-    let started = Instant::now();
-    let widened = super::check(history, options);
-    let Some(uncertainty) = &options.uncertainty else {
-        return widened;
-    };
-    if widened.verdict != Verdict::Valid || !uses_real_time(options) {
-        return widened;
+/// The narrowed history, if the verdict on the recorded one depends on it.
+pub(super) fn times<'a>(case: &Case<'a, '_>) -> Option<Ambiguity<'a>> {
+    let uncertainty = case.options.uncertainty.as_ref()?;
+    if case.report.verdict != Verdict::Valid || !uses_real_time(case.options) {
+        return None;
     }
-    let reason = |why: &str| {
-        let advice = uncertainty.advice;
-        Reason::from(format!(
-            "no violation found, but clock uncertainty may hide one: {why}; {advice}"
+    let (advice, bounds) = (uncertainty.advice, &uncertainty.by_second_ns);
+    let reason = move |why: String| -> Reason {
+        format!("no violation found, but clock uncertainty may hide one: {why}; {advice}").into()
+    };
+    let largest = Duration::from_nanos(bounds.iter().copied().max().unwrap_or(0));
+    let of_objection = move |Objection { other, .. }: Objection| {
+        let verdict = match (other.verdict, &other.reason) {
+            (Verdict::Unknown, Some(reason)) => format!("undecided ({reason})"),
+            _ => "inconsistent".to_owned(),
+        };
+        reason(format!(
+            "with each interval narrowed by up to {largest:.1?}, the history is {verdict}"
         ))
     };
-    let narrowed = match narrow(history, options, uncertainty) {
-        Ok(narrowed) => Cell::new(Some(narrowed)),
-        Err(why) => return ambiguity::withdraw(widened, reason(&why)),
-    };
-    let largest = Duration::from_nanos(uncertainty.by_second_ns.iter().copied().max().unwrap_or(0));
-    let found = Ambiguity {
-        narrow: Some(Box::new(|objection| {
-            let verdict = match (objection.other.verdict, &objection.other.reason) {
-                (Verdict::Unknown, Some(reason)) => format!("undecided ({reason})"),
-                _ => "inconsistent".to_owned(),
-            };
-            reason(&format!(
-                "with each interval narrowed by up to {largest:.1?}, the history is {verdict}"
-            ))
-        })),
-        ..Ambiguity::new(Reason::default(), || narrowed.take())
-    };
-    ambiguity::settle(history, widened, [found], &|other, _| {
-        super::check(other, &options.without_proof().remaining_since(started))
+    Some(match narrow(case.history, case.options, bounds) {
+        Ok(other) => Ambiguity::of([Reading::Checked(other.into(), Box::new(of_objection))]),
+        Err(why) => Ambiguity::unchecked(reason(why)),
     })
 }
 
@@ -88,18 +76,15 @@ fn uses_real_time(options: &Options) -> bool {
     options.model.needs_real_time && !options.model.tolerates_uncertain_times
 }
 
-fn narrow(
-    history: &History,
-    options: &Options,
-    uncertainty: &Uncertainty,
-) -> Result<History, String> {
+/// `bounds` has the uncertainty in nanoseconds, by second.
+fn narrow(history: &History, options: &Options, bounds: &[u64]) -> Result<History, String> {
     let mut times: Vec<u64> = history.rows().map(|row| row.time).collect();
     if !times.is_sorted() {
         return Err("the ops are not in the order of their times".into());
     }
     let bound = |row: usize| {
         let second = (history.row(row).time / 1_000_000_000) as usize;
-        let bound = uncertainty.by_second_ns.get(second).copied();
+        let bound = bounds.get(second).copied();
         bound.ok_or("its bounds were not recorded")
     };
     // The call of each op that is a constraint.
@@ -153,11 +138,9 @@ fn narrow(
 fn matters(history: &History, options: &Options, call: Call) -> bool {
     let row = call.complete as usize;
     let is_informative = |error: String| {
+        let of_custom = |it: Custom| it.definition().is_informative(&error);
         matches!(&*error, "mismatch" | "empty")
-            || options
-                .model
-                .with_custom(|it| it.definition().is_informative(&error))
-                == Some(true)
+            || options.model.with_custom(of_custom) == Some(true)
     };
     call.outcome(history) != Outcome::Fail
         || options.failed_cas_differs

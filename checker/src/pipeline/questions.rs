@@ -5,23 +5,22 @@
 //! an operation succeeded, or it had no effect and saw that there was no value or another one. Most questions
 //! allow only one of these two, so one more check answers them all.
 
-use std::rc::Rc;
+use std::cell::LazyCell;
 
-use hashbrown::{HashMap, HashSet};
+use hashbrown::HashSet;
 use serde_json::{Value, json};
 
-use super::ambiguity::{Ambiguity, MAPPING_LINES, Objection, Proof, Reason, is_decided};
+use super::ambiguity::{
+    Ambiguity, Case, MAPPING_LINES, Objection, Proof, Reading, Reason, is_decided,
+};
 use super::conventions;
-use super::recording::field_with;
-use crate::history::ambiguity::{ADVICE, Outcomes, Question, quoted};
-use crate::history::mapping::{Kind, accesses, odd_answers, odd_answers_besides, odd_conditions};
+use super::initial::is_initial;
+use crate::history::ambiguity::{ADVICE, OpenRow, Outcomes, quoted};
+use crate::history::mapping::{Kind, most_frequent, odd_answers, odd_conditions};
 use crate::history::{History, Type, ValueId, name};
 use crate::model::Model;
 use crate::model::options::Options;
 use crate::report::{Report, Verdict};
-
-/// A completion, and the question about it.
-type Open<'a> = (usize, &'a Question);
 
 /// The field of a report's details for the questions that keep it from a verdict.
 pub(super) const QUESTIONS: &str = "questions";
@@ -30,77 +29,50 @@ pub(super) const QUESTIONS: &str = "questions";
 const SPARE_OPS: usize = 1_000;
 
 /// The outcomes that are open.
-pub(super) fn outcomes<'a>(
-    history: &'a History,
-    options: &'a Options,
-    report: &Report,
-) -> Option<Ambiguity<'a>> {
-    match report.verdict {
-        Verdict::Valid => strictest(history, &options.model),
-        Verdict::Invalid => most_lenient(history, options, report),
+pub(super) fn outcomes<'a>(case: &Case<'a, '_>) -> Option<Ambiguity<'a>> {
+    match case.report.verdict {
+        Verdict::Valid => strictest(case.history, &case.options.model),
+        Verdict::Invalid => most_lenient(case),
         Verdict::Unknown => None,
     }
 }
 
 /// The odd values that a `cas` expects, such as `(nil)`, which may stand for no value.
-pub(super) fn placeholders<'a>(
-    history: &'a History,
-    options: &'a Options,
-    report: &Report,
-) -> Option<Ambiguity<'a>> {
-    if report.verdict == Verdict::Unknown || !history.origin().is_free_form {
+pub(super) fn placeholders<'a>(case: &Case<'a, '_>) -> Option<Ambiguity<'a>> {
+    let history = case.history;
+    if !is_decided(case.report) || !history.origin().is_free_form {
         return None;
     }
-    let pair = |row: usize| {
-        history
-            .values()
-            .pair(history.row(row).value)
-            .unwrap_or_default()
-    };
-    let mut rows = odd_conditions(history);
-    rows.retain(|row| !is_initial_value(&pair(*row)[0], options));
-    let first = *rows.first()?;
-    let value = name(pair(first)[0].take());
-    let field = field_with(history, "old").unwrap_or("value");
+    let mut conditions = odd_conditions(history);
+    conditions.retain(|(_, [old, _])| !is_initial(old, case.options));
+    let (first, [old, _]) = conditions.first()?;
+    let value = name(old.clone());
+    let field = history.fields_with("old").next().unwrap_or("value");
     let reason = format!(
         "the verdict depends on whether {} in the field {field:?} ({}) stands for no value: under `outcomes` in a mapping, give \
          it the meaning `empty` if it does, or else `ok`",
         quoted(&value),
-        history.place(first)
+        history.place(*first)
     );
     let lines = ["empty", "ok"].map(|it| json!({"outcomes": {field: {&value: it}}}));
-    let read = move || {
-        let mut other = history.clone();
-        for call in history.calls().unwrap_or_default().iter() {
-            let row = call.invoke as usize;
-            if rows.binary_search(&row).is_ok() {
-                let argument = other.values_mut().intern(&json!([null, pair(row)[1]]));
-                let echo = call
-                    .completion()
-                    .filter(|end| history.row(*end).value == history.row(row).value);
-                for row in echo.into_iter().chain([row]) {
-                    other.set_value(row, argument);
-                }
-            }
-        }
-        Some(other)
-    };
-    Some(Ambiguity::new(Reason::new(reason, lines.into()), read))
+    let (mut other, calls) = (history.clone(), history.calls().unwrap_or_default());
+    for (row, [_, new]) in conditions {
+        let end = calls.invoked_in(row as u32).and_then(|it| it.completion());
+        other.replace_argument(row, end, &json!([null, new]));
+    }
+    Some(Ambiguity::new(Reason::new(reason, lines.into()), other))
 }
 
 /// Adds the open questions to a report that has no verdict for another reason, which they may have caused.
 pub(crate) fn mention(history: &History, options: &Options, report: &mut Report) {
-    if report.verdict != Verdict::Unknown || !report.details[QUESTIONS].is_null() {
+    if is_decided(report) || !report.details[QUESTIONS].is_null() {
         return;
     }
-    let mut odd = odd_answers(history);
-    odd.retain(|it| !is_initial(history, options, it.0));
-    let open: Vec<Open> = history
-        .open_rows()
-        .chain(odd.iter().map(|it| (it.0, &it.1)))
-        .collect();
+    let mut odd = odd_answers(history, &|_| false);
+    odd.retain(|it| !is_initial(&history.value_at(it.row), options));
+    let open: Vec<OpenRow> = history.open_rows().chain(odd).collect();
     if !open.is_empty() {
-        let (list, stored, lines) = list(history, &open);
+        let (list, stored, lines) = list(history, open);
         // A report without such lines has a reason that none is known to settle.
         if let Some(Value::Array(known)) = report.details.get_mut(MAPPING_LINES) {
             known.extend(lines);
@@ -116,120 +88,85 @@ pub(crate) fn mention(history: &History, options: &Options, report: &mut Report)
 }
 
 fn strictest<'a>(history: &'a History, model: &'a Model) -> Option<Ambiguity<'a>> {
-    let open: Vec<Open> = history.open_rows().collect();
+    let open: Vec<OpenRow> = history.open_rows().collect();
     open.first()?;
-    // Each question that allows both strict outcomes gets a bit, which is set if its operations succeeded.
-    let mut bits: HashMap<(&str, &str), usize> = HashMap::new();
-    let has_both = |it: &Question| {
+    let has_both = |it: &OpenRow| {
         it.outcomes.intersects(Outcomes::OK) && it.outcomes.intersects(Outcomes::NO_EFFECT)
     };
-    let refusals = refusals(history, model);
-    for &(row, question) in open.iter().filter(|it| has_both(it.1)) {
-        let answer = refusals[history.function_of(row)].as_ref();
-        if answer != Some(&Value::Null) || !history.value_column()[row].is_null() {
-            let next = bits.len();
-            bits.entry((&question.field, &question.value))
-                .or_insert(next);
+    // Each value that allows both strict outcomes gets a bit, which is set if its operations succeeded.
+    let (mut bits, refusals) = (Vec::<OpenRow>::new(), refusals(history, model));
+    for it in open.iter().filter(|it| has_both(it)) {
+        let is_same = refusals[history.function_of(it.row)] == Some(Value::Null)
+            && history.value_column()[it.row].is_null();
+        if !is_same && bits.iter().all(|bit| bit.subject() != it.subject()) {
+            bits.push(it.clone());
+        }
+        if 1 << bits.len() > (SPARE_OPS / history.len()).max(2) {
+            return Some(Ambiguity::unchecked(reason(history, open, false)));
         }
     }
-    let readings = 1_usize << bits.len().min(31);
-    if readings > (SPARE_OPS / history.len()).max(2) {
-        return Some(Ambiguity::unchecked(reason(history, &open, false)));
-    }
-    let read = move |reading: usize, open: &[Open]| {
-        let succeeded = |question: &Question| match bits.get(&(&*question.field, &*question.value))
-        {
-            Some(bit) if has_both(question) => reading >> bit & 1 == 1,
-            _ => question.outcomes.intersects(Outcomes::OK),
+    let readings = (0..1_usize << bits.len()).filter_map(move |number| {
+        let bits = bits.clone();
+        let succeeded = move |open: &OpenRow| {
+            let bit = bits.iter().position(|it| it.subject() == open.subject());
+            let is_clear = has_both(open) && bit.is_some_and(|bit| number >> bit & 1 == 0);
+            open.outcomes.intersects(Outcomes::OK) && !is_clear
         };
-        strict(history, model, open, &succeeded)
-    };
-    Some(Ambiguity {
-        readings,
-        counts: |other| other.missing_evidence().is_none(),
-        ..of_outcomes(history, None, read)
-    })
+        let read = move |open: &[OpenRow]| strict(history, model, open, &succeeded);
+        reading(history, open.clone(), read)
+    });
+    let mut ambiguity = Ambiguity::of(readings);
+    ambiguity.counts = |other| other.missing_evidence().is_none();
+    Some(ambiguity)
 }
 
-fn most_lenient<'a>(
-    history: &'a History,
-    options: &Options,
-    report: &Report,
-) -> Option<Ambiguity<'a>> {
-    let model = &options.model;
+fn most_lenient<'a>(case: &Case<'a, '_>) -> Option<Ambiguity<'a>> {
+    let (history, options, model) = (case.history, case.options, case.options.model);
     let is_unclear = |f: &str| {
-        !report.not_understood.is_empty() && (!model.understands(f) || Kind::of(f) == Kind::Delete)
+        !case.report.not_understood.is_empty()
+            && (!model.understands(f) || Kind::of(f) == Kind::Delete)
     };
-    let mut odd = odd_answers_besides(history, &is_unclear);
     // The initial value may stand for "no value", which a key has again after a delete.
-    let deleted = std::cell::LazyCell::new(|| {
-        let deletes = accesses::writes(history).filter(|it| it.kind == Kind::Delete);
+    let deleted = LazyCell::new(|| {
+        let deletes = history.writes().filter(|it| it.kind == Kind::Delete);
         deletes.map(|it| it.key).collect::<HashSet<_>>()
     });
     let is_explained = |row: usize| {
-        is_initial(history, options, row)
+        is_initial(&history.value_at(row), options)
             && (options.initial.is_null() || !deleted.contains(&history.key_column()[row]))
     };
-    odd.retain(|(row, _)| match model.operation(history.row(*row).f) {
+    let mut open = odd_answers(history, &is_unclear);
+    open.retain(|odd| match model.operation(history.row(odd.row).f) {
         Some(it) if it.is_acknowledged => model.answers_of(history, it.names[0]).is_none(),
-        Some(it) => it.answer.accepts_all() && !it.may_write() && !is_explained(*row),
+        Some(it) => it.answer.accepts_all() && !it.may_write() && !is_explained(odd.row),
         None => false,
     });
-    if odd.is_empty() && history.open_rows().len() == 0 {
-        return None;
-    }
-    let unwritten: HashSet<usize> = odd.iter().map(|it| it.0).collect();
-    Some(Ambiguity {
-        proof: Proof::Other(None),
-        ..of_outcomes(history, Some(odd), move |_, open| {
-            lenient(history, open, &unwritten)
-        })
-    })
+    let unwritten: HashSet<usize> = open.iter().map(|it| it.row).collect();
+    let is_known = |it: &OpenRow| history.row(it.row).type_ != Type::Info;
+    open.extend(history.open_rows().filter(is_known));
+    let read = move |open: &[OpenRow]| lenient(history, open, &unwritten);
+    Some(Ambiguity::of([reading(history, open, read)?]).with_proof(Proof::Other(None)))
 }
 
-/// `read` gives some operations their outcomes in a reading. With `odd` answers, those that are taken as unknown are left out.
-fn of_outcomes<'a>(
+/// The reading in which `read` has given these rows their outcomes. None if they have them already.
+fn reading<'a>(
     history: &'a History,
-    odd: Option<Vec<(usize, Question)>>,
-    read: impl Fn(usize, &[Open]) -> Option<History> + 'a,
-) -> Ambiguity<'a> {
-    fn open<'b>(history: &'b History, odd: Option<&'b [(usize, Question)]>) -> Vec<Open<'b>> {
-        let all = odd.into_iter().flatten().map(|it| (it.0, &it.1));
-        let is_left = |it: &Open| odd.is_none() || history.row(it.0).type_ != Type::Info;
-        all.chain(history.open_rows()).filter(is_left).collect()
-    }
-    let shared = Rc::new((odd, read));
-    let for_reason = Rc::clone(&shared);
-    Ambiguity {
-        narrow: Some(Box::new(move |objection| {
-            let (odd, read) = &*for_reason;
-            let decisive = decisive(history, &open(history, odd.as_deref()), objection, read);
-            let other = objection.other;
-            reason(
-                history,
-                &decisive,
-                is_decided(other) || other.missing_evidence().is_some(),
-            )
-        })),
-        read: Box::new(move |reading| shared.1(reading, &open(history, shared.0.as_deref()))),
-        ..Ambiguity::new(Reason::default(), || None)
-    }
-}
-
-pub(super) fn is_initial(history: &History, options: &Options, row: usize) -> bool {
-    is_initial_value(&history.values().value(history.row(row).value), options)
-}
-
-fn is_initial_value(value: &Value, options: &Options) -> bool {
-    let mut by_key = options.initial.as_object().into_iter().flatten();
-    *value == options.initial
-        || by_key.any(|it| it.1 == value)
-        || (*value == "" && options.model.name == "kv")
+    open: Vec<OpenRow<'a>>,
+    read: impl Fn(&[OpenRow]) -> Option<History> + 'a,
+) -> Option<Reading<'a>> {
+    let other = read(&open)?;
+    let reason = move |objection: Objection| {
+        let other = objection.other;
+        let is_certain = is_decided(other) || other.missing_evidence().is_some();
+        let decisive = decisive(history, open, &objection, &read);
+        reason(history, decisive, is_certain)
+    };
+    Some(Reading::Checked(other.into(), Box::new(reason)))
 }
 
 /// By function: the answer of an operation that finds no value or is refused. None if it just fails then.
 fn refusals(history: &History, model: &Model) -> Vec<Option<Value>> {
-    let refusal = |f: &String| match model.operation(f) {
+    history.by_function(|f| match model.operation(f) {
         Some(it) if it.answers_a_boolean() || it.refusal.is_some() => Some(json!(false)),
         Some(it) if conventions::reads_a_counter(model, it) => Some(json!(0)),
         Some(it) if it.may_write() || it.names[0] == "poll" => None,
@@ -237,63 +174,48 @@ fn refusals(history: &History, model: &Model) -> Vec<Option<Value>> {
             .into_iter()
             .find(|empty| it.answer.accepts(empty)),
         None => (Kind::of(f) == Kind::Read).then_some(Value::Null),
-    };
-    history.functions().iter().map(refusal).collect()
+    })
 }
 
-/// By the row of a completion: that of its invocation.
-fn invocations(history: &History) -> Vec<u32> {
-    let mut rows: Vec<u32> = (0..history.len() as u32).collect();
-    for call in history.calls().unwrap_or_default().iter() {
-        if let Some(row) = call.completion() {
-            rows[row] = call.invoke;
-        }
-    }
-    rows
+/// The row of the invocation of a completion.
+fn invocation(history: &History, row: usize) -> usize {
+    let processes = history.process_column();
+    let before = processes[..row]
+        .iter()
+        .rposition(|it| *it == processes[row]);
+    before.unwrap_or(row)
 }
 
 /// The history in which each of these operations has a strict outcome. None if they have it already.
 fn strict(
     history: &History,
     model: &Model,
-    open: &[Open],
-    succeeded: &dyn Fn(&Question) -> bool,
+    open: &[OpenRow],
+    succeeded: &dyn Fn(&OpenRow) -> bool,
 ) -> Option<History> {
-    let refusals = refusals(history, model);
+    let (refusals, kinds) = (refusals(history, model), history.by_function(Kind::of));
+    let read = kinds.iter().position(|it| *it == Kind::Read);
     let mut reading = None;
-    let read = history
-        .functions()
-        .iter()
-        .position(|f| Kind::of(f) == Kind::Read);
-    let invocations = std::cell::LazyCell::new(|| invocations(history));
-    for &(row, question) in open {
-        let may_lack_value =
-            question.outcomes.without(Outcomes::OK) == Outcomes::ABSENT | Outcomes::FAIL;
-        if let Some(read) = read
-            && may_lack_value
-            && !succeeded(question)
-            && refusals[history.function_of(row)].is_none()
-        {
+    for it @ &OpenRow { row, outcomes, .. } in open {
+        let refusal = refusals[history.function_of(row)].as_ref();
+        let may_lack_value = outcomes.without(Outcomes::OK) == Outcomes::ABSENT | Outcomes::FAIL;
+        if let Some(read) = read.filter(|_| may_lack_value && refusal.is_none() && !succeeded(it)) {
             let reading = reading.get_or_insert_with(|| history.clone());
-            reading.set_read_of_null([invocations[row] as usize, row], read as u16);
+            reading.set_read_of_null([invocation(history, row), row], read as u16);
             continue;
         }
         // A user's model may take a flag for the answer.
-        let is_flag = model.custom.is_some() && question.value == "false";
-        let refusal = refusals[history.function_of(row)]
-            .as_ref()
-            .or(is_flag.then_some(&Value::Bool(false)));
-        let (type_, answer) = match refusal {
-            _ if succeeded(question) => (Type::Ok, None),
-            Some(_) if question.outcomes.intersects(Outcomes::REFUSED) => (Type::Ok, refusal),
+        let is_flag = model.custom.is_some() && it.value == "false";
+        let (type_, answer) = match refusal.or(is_flag.then_some(&Value::Bool(false))) {
+            _ if succeeded(it) => (Type::Ok, None),
+            refusal @ Some(_) if outcomes.intersects(Outcomes::REFUSED) => (Type::Ok, refusal),
             _ => (Type::Fail, None),
         };
         if type_ != history.row(row).type_ || answer.is_some() {
             let reading = reading.get_or_insert_with(|| history.clone());
             reading.set_type(row, type_);
             if let Some(answer) = answer {
-                let answer = reading.values_mut().intern(answer);
-                reading.set_value(row, answer);
+                reading.replace_value(row, answer);
             }
         }
     }
@@ -302,29 +224,21 @@ fn strict(
 
 /// The history in which each of these operations has the outcome that allows the most. None if they have it
 /// already. The rows in `unwritten` have answers that nobody wrote.
-fn lenient(history: &History, open: &[Open], unwritten: &HashSet<usize>) -> Option<History> {
-    let invocations = invocations(history);
-    let kinds = accesses::kinds(history);
-    let mut reading = None;
-    for &(row, question) in open {
+fn lenient(history: &History, open: &[OpenRow], unwritten: &HashSet<usize>) -> Option<History> {
+    let (kinds, mut reading) = (history.by_function(Kind::of), None);
+    for &OpenRow { row, outcomes, .. } in open {
         let op = history.row(row);
         let found_nothing = kinds[history.function_of(row)] == Kind::Read
-            && question.outcomes == Outcomes::OK | Outcomes::ABSENT
+            && outcomes == Outcomes::OK | Outcomes::ABSENT
             && (op.value.is_null() || unwritten.contains(&row));
-        let is_lenient = if found_nothing {
-            op.value.is_null()
-        } else {
-            op.type_ == Type::Fail && question.outcomes.is_within(Outcomes::NO_EFFECT)
-        };
-        if is_lenient {
-            continue;
-        }
-        let reading = reading.get_or_insert_with(|| history.clone());
-        if found_nothing {
+        let has_no_effect = op.type_ == Type::Fail && outcomes.is_within(Outcomes::NO_EFFECT);
+        if found_nothing && !op.value.is_null() {
+            let reading = reading.get_or_insert_with(|| history.clone());
             reading.set_value(row, ValueId::NULL);
-        } else {
+        } else if !found_nothing && !has_no_effect {
+            let reading = reading.get_or_insert_with(|| history.clone());
             reading.set_type(row, Type::Info);
-            reading.set_value(row, history.value_column()[invocations[row] as usize]);
+            reading.set_value(row, history.row(invocation(history, row)).value);
         }
     }
     reading
@@ -334,49 +248,38 @@ fn lenient(history: &History, open: &[Open], unwritten: &HashSet<usize>) -> Opti
 /// the verdict by themselves.
 fn decisive<'a>(
     history: &History,
-    open: &[Open<'a>],
+    mut open: Vec<OpenRow<'a>>,
     objection: &Objection,
-    read: &dyn Fn(usize, &[Open]) -> Option<History>,
-) -> Vec<Open<'a>> {
-    let violation = if objection.own.verdict == Verdict::Invalid {
-        objection.own
-    } else {
-        objection.other
+    read: &dyn Fn(&[OpenRow]) -> Option<History>,
+) -> Vec<OpenRow<'a>> {
+    let keys = match objection.own.verdict {
+        Verdict::Invalid => objection.own.keys.iter(),
+        _ => objection.other.keys.iter(),
     };
-    let keys: HashSet<ValueId> = violation
-        .keys
-        .iter()
-        .filter_map(|it| history.values().find(&it.key))
-        .collect();
-    let mut near: Vec<Open> = open
-        .iter()
-        .copied()
-        .filter(|it| keys.contains(&history.key_column()[it.0]))
-        .collect();
-    if near.is_empty() {
-        near = open.to_vec();
+    let keys: HashSet<_> = keys.map(|it| history.values().find(&it.key)).collect();
+    let is_near = |it: &OpenRow| keys.contains(&Some(history.key_column()[it.row]));
+    if open.iter().any(is_near) {
+        open.retain(is_near);
     }
     if history.len() > SPARE_OPS {
-        return near;
+        return open;
     }
-    near.sort_by_key(|(row, it)| (&it.field, &it.value, *row));
-    let groups: Vec<&[Open]> = near
-        .chunk_by(|a, b| a.1.field == b.1.field && a.1.value == b.1.value)
-        .collect();
+    open.sort_by(|one, other| one.subject().cmp(&other.subject()));
+    let groups: Vec<&[OpenRow]> = open.chunk_by(|a, b| a.subject() == b.subject()).collect();
     if groups.len() == 1 || groups.len() * history.len() > SPARE_OPS {
-        return near;
+        return open;
     }
-    let alone: Vec<Open> = groups
-        .into_iter()
-        .filter(|it| read(objection.reading, it).is_some_and(|other| (objection.changes)(&other)))
-        .flatten()
-        .copied()
-        .collect();
-    if alone.is_empty() { near } else { alone }
+    let changes = |group: &&[OpenRow]| read(group).is_some_and(|it| (objection.changes)(&it));
+    let alone: Vec<&[OpenRow]> = groups.into_iter().filter(changes).collect();
+    if alone.is_empty() {
+        open
+    } else {
+        alone.concat()
+    }
 }
 
 /// `is_certain` is false if the other reading has no verdict.
-fn reason(history: &History, open: &[Open], is_certain: bool) -> Reason {
+fn reason(history: &History, open: Vec<OpenRow>, is_certain: bool) -> Reason {
     let (list, stored, lines) = list(history, open);
     let verb = if is_certain { "depends" } else { "may depend" };
     Reason {
@@ -387,38 +290,27 @@ fn reason(history: &History, open: &[Open], is_certain: bool) -> Reason {
 }
 
 /// The most frequent questions: in words, for the details of a report, and as lines of a mapping.
-fn list(history: &History, open: &[Open]) -> (String, Value, Vec<Value>) {
+fn list(history: &History, mut open: Vec<OpenRow>) -> (String, Value, Vec<Value>) {
     const NAMED_MAX: usize = 3;
     const STORED_MAX: usize = 20;
-    let mut counts: HashMap<(&str, &str), (Open, usize)> = HashMap::with_capacity(open.len());
-    for it in open {
-        counts
-            .entry((&it.1.field, &it.1.value))
-            .or_insert((*it, 0))
-            .1 += 1;
-    }
-    let total = counts.len();
-    let counts =
-        super::sources::most_frequent(counts.into_values().collect(), STORED_MAX, |it| it.0);
-    let stored = counts.iter().map(|((_, it), count)| {
-        json!({"field": it.field, "value": it.value, "outcomes": it.outcomes.names(), "count": count})
-    });
-    let lines = counts.iter().flat_map(|((_, it), _)| {
-        let line = |outcome| json!({"outcomes": {&it.field: {&it.value: outcome}}});
-        it.outcomes.names().into_iter().map(line)
-    });
-    let named = counts
-        .iter()
-        .take(NAMED_MAX)
-        .map(|((row, question), count)| match count - 1 {
-            0 => format!("{question} ({})", history.place(*row)),
-            more => format!("{question} ({} and {more} more)", history.place(*row)),
+    open.sort_by_key(|it| it.row);
+    let counts = most_frequent(&open, |&it| it.subject());
+    let (mut named, mut stored, mut lines) = (Vec::new(), Vec::new(), Vec::new());
+    for (it, count) in counts.iter().take(STORED_MAX) {
+        let ((field, value), outcomes) = (it.subject(), it.outcomes.names());
+        stored.push(json!({"field": field, "value": value, "outcomes": outcomes, "count": count}));
+        let line = |outcome| json!({"outcomes": {field: {value: outcome}}});
+        lines.extend(outcomes.into_iter().map(line));
+        named.push(match count - 1 {
+            0 => format!("{it} ({})", history.place(it.row)),
+            more => format!("{it} ({} and {more} more)", history.place(it.row)),
         });
-    let named = named.collect::<Vec<_>>().join(", ");
-    let named = match total.saturating_sub(NAMED_MAX) {
-        0 => named,
-        1 => format!("{named} and 1 other value"),
-        more => format!("{named} and {more} other values"),
+    }
+    named.truncate(NAMED_MAX);
+    let others = match counts.len() - named.len() {
+        0 => String::new(),
+        1 => " and 1 other value".to_owned(),
+        more => format!(" and {more} other values"),
     };
-    (named, stored.collect(), lines.collect())
+    (named.join(", ") + &others, stored.into(), lines)
 }

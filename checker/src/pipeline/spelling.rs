@@ -17,35 +17,45 @@ const SYNONYMS: [(&str, &str); 6] = [
     ("dequeue", "deq"),
 ];
 
-/// The history with the names of a model.
-pub(super) fn apply<'a>(model: &Model, history: &'a History) -> Cow<'a, History> {
-    among(std::slice::from_ref(model), history)
+/// The history with the names that some of these models know.
+pub(super) fn apply<'a>(models: &[Model], history: &'a History) -> Cow<'a, History> {
+    let operations = models.iter().flat_map(|it| it.operations);
+    let names = operations.flat_map(|it| it.names).copied();
+    let is_known = |f: &str| names.clone().any(|it| it == f);
+    // If a history has both words, they stand for different operations.
+    let is_free = |name: &&str| is_known(name) && !history.has_function(|f| f == *name);
+    let mut renamed = Cow::Borrowed(history);
+    for (number, f) in history.functions().iter().enumerate() {
+        if !is_known(f)
+            && let Some(name) = usual_name(f, names.clone()).or(synonym(f).filter(is_free))
+        {
+            renamed.to_mut().rename_function(number, name);
+        }
+    }
+    renamed
 }
 
-/// The history with names that some model knows.
-pub(super) fn for_any_model(history: &History) -> Cow<'_, History> {
-    among(ALL, history)
+/// The name that differs from `f` only in its letter case and its separators.
+fn usual_name<'a>(f: &str, mut names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+    names.find(|it| is_one_of(f, &it.replace('-', "")))
+}
+
+fn synonym(f: &str) -> Option<&'static str> {
+    SYNONYMS.iter().find(|it| is_one_of(f, it.1)).map(|it| it.0)
 }
 
 /// True if a model has an operation of this name, in any spelling.
 fn has_operation(model: &Model, f: &str) -> bool {
-    let mut names = model.operations.iter().flat_map(|it| it.names);
-    names.any(|it| is_one_of(f, &it.replace('-', "")))
-        || SYNONYMS
-            .iter()
-            .any(|it| is_one_of(f, it.1) && model.understands(it.0))
+    let names = model.operations.iter().flat_map(|it| it.names);
+    usual_name(f, names.copied()).is_some() || synonym(f).is_some_and(|it| model.understands(it))
 }
 
 /// The first model that has the most of these operations, and those that it lacks.
 pub(super) fn closest_model(operations: &[String]) -> (&'static Model, Vec<String>) {
-    let lacking = |model| {
-        operations
-            .iter()
-            .filter(|f| !has_operation(model, f))
-            .cloned()
-            .collect::<Vec<_>>()
-    };
-    let all = ALL.iter().map(|model| (model, lacking(model)));
+    let lacking = |model| operations.iter().filter(move |f| !has_operation(model, f));
+    let all = ALL
+        .iter()
+        .map(|it| (it, lacking(it).cloned().collect::<Vec<_>>()));
     all.min_by_key(|it| it.1.len()).expect("there are models")
 }
 
@@ -55,34 +65,4 @@ pub(crate) fn unclear_operations(mut operations: Vec<String>) -> Vec<String> {
     // Many tests say `swap` for a `cas`.
     operations.retain(|f| !is_clear && (!has_operation(&kv::MODEL, f) || is_one_of(f, "swap")));
     operations
-}
-
-fn among<'a>(models: &[Model], history: &'a History) -> Cow<'a, History> {
-    let names = || {
-        models
-            .iter()
-            .flat_map(|it| it.operations)
-            .flat_map(|it| it.names)
-            .copied()
-    };
-    let is_known = |f: &str| names().any(|it| it == f);
-    let mut renamed = Cow::Borrowed(history);
-    for (number, f) in history
-        .functions()
-        .iter()
-        .enumerate()
-        .filter(|it| !is_known(it.1))
-    {
-        let same = names().find(|it| is_one_of(f, &it.replace('-', "")));
-        // If a history has both words, they stand for different operations.
-        let is_free =
-            |name: &str| is_known(name) && history.functions().iter().all(|it| it != name);
-        let synonym = SYNONYMS
-            .iter()
-            .find(|it| is_one_of(f, it.1) && is_free(it.0));
-        if let Some(name) = same.or(synonym.map(|it| it.0)) {
-            renamed.to_mut().rename_function(number, name);
-        }
-    }
-    renamed
 }

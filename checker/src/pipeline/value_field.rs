@@ -1,156 +1,107 @@
 //! Recordings that have their answers or their arguments in a field that is not known, such as `"got"`.
 
 use hashbrown::{HashMap, HashSet};
-use serde_json::Value;
 
-use super::ambiguity::{Ambiguity, Reason, is_decided};
+use super::ambiguity::{Ambiguity, Case, Reading, Reason, is_decided};
+use super::conventions::{is_of_registers, reads_values};
+use super::initial::is_initial;
 use super::key_field::POSSIBLE_KEYS;
-use super::questions::{QUESTIONS, is_initial};
+use super::questions::QUESTIONS;
 use crate::history::ambiguity::{ADVICE, field_lines, quoted};
-use crate::history::mapping::accesses::{self, ReadOrWrite, accesses, kinds, written_value};
-use crate::history::mapping::{Kind, is_explained};
+use crate::history::mapping::Kind;
+use crate::history::mapping::accesses::Access;
 use crate::history::operation::abridged;
-use crate::history::{History, Process, Type, ValueId, name};
-use crate::model::options::Options;
-use crate::report::{Report, Verdict};
+use crate::history::{History, ValueId, name};
+use crate::model::Model;
+use crate::model::operation::list;
+use crate::report::Verdict;
 
 /// So many reads show how answers are recorded.
 const READS_MIN: usize = 8;
 
 /// The unknown fields that may have the arguments or the answers.
-pub(super) fn fields<'a>(
-    history: &'a History,
-    options: &'a Options,
-    report: &Report,
-) -> Option<Ambiguity<'a>> {
-    let model = &options.model;
-    let verdict = report.verdict;
+pub(super) fn fields<'a>(case: &Case<'a, '_>) -> Option<Ambiguity<'a>> {
+    let (history, model, report) = (case.history, case.options.model, case.report);
     // Values in an unknown field also look like outcomes or keys, and this is the better explanation.
-    let has_other_reason = verdict == Verdict::Unknown
-        && report.details[QUESTIONS].is_null()
-        && report.details[POSSIBLE_KEYS].is_null();
-    if has_other_reason
-        || !history.origin().is_free_form
-        || history.ignored_fields().next().is_none()
-    {
-        return None;
-    }
-    let kinds = kinds(history);
-    let is_read = |row: &usize| kinds[history.function_of(*row)] == Kind::Read;
-    let rows = |type_| {
-        (0..history.len()).filter(move |&row| {
-            let op = history.row(row);
-            op.type_ == type_ && op.process != Process::Nemesis
-        })
-    };
-    let reads = || rows(Type::Ok).filter(is_read);
-    let writes = || rows(Type::Invoke).filter(|it| !is_read(it));
-    let recorded = history.value_column();
-    let is_zero = |value: ValueId| history.values().is_zero(value);
-    let has_answers = reads().any(|row| !is_zero(recorded[row]));
-    let operations = model.operations_of(history);
-    // For a suspect field: the reason, and the answers that the reads would have, if that can be checked.
-    let suspicion = |field: &str| {
-        let column = history.ignored_column(field);
-        let cell = |row: usize| column[row];
-        let reason = |row: usize, what| reason(history, field, (row, cell(row)), what);
-        let Some(first) = reads().find(|&row| !is_zero(cell(row))) else {
-            let lacks_argument = |row: &usize| {
-                let function = history.function_of(*row);
-                let takes_one = operations[function].is_some_and(|it| !it.argument.is_ignored());
-                takes_one
-                    && match kinds[function] {
-                        Kind::Cas => history.values().json(recorded[*row]).ends_with(",null]"),
-                        kind => kind == Kind::Other && recorded[*row].is_null(),
-                    }
-            };
-            let row = writes()
-                .filter(lacks_argument)
-                .find(|&row| !cell(row).is_null())?;
-            return Some((reason(row, "the arguments"), None));
-        };
-        // Writes may have an acknowledgement in it.
-        let mut of_writes = writes().map(cell).filter(|it| !is_zero(*it));
-        let acknowledgement = of_writes.next();
-        let is_for_reads =
-            acknowledgement != Some(cell(first)) && of_writes.all(|it| Some(it) == acknowledgement);
-        if has_answers && !is_for_reads {
-            return None;
-        }
-        let written: HashSet<ValueId> = writes()
-            .map(|row| recorded[row])
-            .filter(|it| !it.is_null())
-            .collect();
-        let answers = || reads().map(cell).filter(|it| !is_zero(*it));
-        let has_values =
-            2 * answers().filter(|it| written.contains(it)).count() >= answers().count();
-        if !has_answers {
-            let lacks_values = writes().any(|row| {
-                recorded[row].is_null() && kinds[history.function_of(row)] == Kind::Other
-            });
-            let may_be_derived =
-                acknowledgement.is_none() || !matches!(model.name, "register" | "kv");
-            let varies = column.iter().any(|it| *it != column[0]);
-            let is_suspect =
-                lacks_values || (varies && has_values) || (is_for_reads && may_be_derived);
-            return is_suspect.then(|| (reason(first, "the answers"), None));
-        }
-        // Real answers mostly agree with what the test expected.
-        let agreeing = reads().filter(|&row| cell(row) == recorded[row]).count();
-        let is_suspect = has_values && 2 * agreeing + 1 >= reads().count();
-        let differing = reads()
-            .find(|&row| cell(row) != recorded[row])
-            .filter(|_| is_suspect)?;
-        let answers: Vec<(usize, ValueId)> = reads().map(|row| (row, cell(row))).collect();
-        Some((
-            reason(differing, "the answers"),
-            is_decided(report).then_some(answers),
-        ))
-    };
-    let fields = history.ignored_fields().filter(|it| !is_explained(it));
-    of_suspects(history, fields.filter_map(suspicion))
+    let is_open = !report.details[QUESTIONS].is_null() || !report.details[POSSIBLE_KEYS].is_null();
+    let can_check = is_decided(report);
+    let fields = history.unexplained_fields();
+    let readings = fields.filter_map(move |field| reading(history, &model, field, can_check));
+    (history.origin().is_free_form && (can_check || is_open)).then(|| Ambiguity::of(readings))
 }
 
-/// One reading for each suspect field, unless one of them cannot be checked.
-fn of_suspects(
+/// The reading in which a field has the arguments or the answers. None if its values do not suggest that.
+fn reading<'a>(
     history: &History,
-    suspects: impl Iterator<Item = (Reason, Option<Vec<(usize, ValueId)>>)>,
-) -> Option<Ambiguity<'_>> {
-    let (mut reasons, mut readings) = (Vec::new(), Vec::new());
-    for (reason, answers) in suspects {
-        let Some(answers) = answers else {
-            return Some(Ambiguity::unchecked(reason));
+    model: &Model,
+    field: &str,
+    can_check: bool,
+) -> Option<Reading<'a>> {
+    let column = history.ignored_column(field);
+    let cell = |it: Access| column[it.row];
+    let is_set = |value: &ValueId| !history.values().is_zero(*value);
+    let reason = |example: Access, what: &str| {
+        let (value, place) = (
+            quoted(&history.text(cell(example))),
+            history.place(example.row),
+        );
+        let text = format!(
+            "the field {field:?} is unknown, and the verdict depends on whether it has {what}, such as {value} ({place}); {ADVICE}"
+        );
+        Reason::new(text, field_lines(field, &["input", "output", "ignore"]))
+    };
+    let is_blank = |it: Access| it.kind == Kind::Other && it.value.is_null();
+    let Some(first) = history.reads().find(|it| is_set(&cell(*it))) else {
+        let lacks_argument = |it: &Access| {
+            let is_blank_cas =
+                it.kind == Kind::Cas && history.values().json(it.value).ends_with(",null]");
+            let operation = || model.operation(history.row(it.row).f);
+            (is_blank(*it) || is_blank_cas)
+                && operation().is_some_and(|it| !it.argument.is_ignored())
         };
-        reasons.push(reason);
-        readings.push(answers);
+        let mut writes = history.writes().filter(|it| !cell(*it).is_null());
+        let example = writes.find(lacks_argument)?;
+        return Some(Reading::Unchecked(reason(example, "the arguments")));
+    };
+    // Writes may have an acknowledgement in it.
+    let mut of_writes = history.writes().map(cell).filter(is_set);
+    let acknowledgement = of_writes.next();
+    let is_for_reads =
+        acknowledgement != Some(cell(first)) && of_writes.all(|it| Some(it) == acknowledgement);
+    let has_answers = history.reads().any(|it| is_set(&it.value));
+    if has_answers && !is_for_reads {
+        return None;
     }
-    (!readings.is_empty()).then(|| Ambiguity {
-        narrow: Some(Box::new(move |it| reasons.swap_remove(it.reading))),
-        readings: readings.len(),
-        read: Box::new(move |reading| {
-            let mut other = history.clone();
-            for &(row, answer) in &readings[reading] {
-                other.set_value(row, answer);
-            }
-            Some(other)
-        }),
-        ..Ambiguity::new(Reason::default(), || None)
-    })
+    let written: HashSet<ValueId> = history.writes().map(|it| it.value).collect();
+    let answers = || history.reads().map(cell).filter(is_set);
+    let has_values = 2 * answers().filter(|it| written.contains(it)).count() >= answers().count();
+    if !has_answers {
+        let may_be_derived = acknowledgement.is_none() || !is_of_registers(model.name);
+        let varies = column.iter().any(|it| *it != column[0]);
+        let is_suspect = history.writes().any(is_blank)
+            || (varies && has_values)
+            || (is_for_reads && may_be_derived);
+        return is_suspect.then(|| Reading::Unchecked(reason(first, "the answers")));
+    }
+    // Real answers mostly agree with what the test expected.
+    let differing: Vec<Access> = history.reads().filter(|it| cell(*it) != it.value).collect();
+    let is_suspect = has_values && 2 * differing.len() <= history.reads().count() + 1;
+    let reason = reason(*differing.first().filter(|_| is_suspect)?, "the answers");
+    if !can_check {
+        return Some(Reading::Unchecked(reason));
+    }
+    let mut other = history.clone();
+    for read in differing {
+        other.set_value(read.row, cell(read));
+    }
+    Some(Reading::new(reason, other))
 }
 
 /// Reads and writes that seem to spell their values differently.
-pub(super) fn spellings<'a>(
-    history: &'a History,
-    options: &'a Options,
-    report: &Report,
-) -> Option<Ambiguity<'a>> {
-    let origin = history.origin();
-    let appends = history.functions().iter().any(|f| f.ends_with("append"));
-    if report.verdict != Verdict::Invalid
-        || !origin.is_free_form
-        || !matches!(&*report.model, "register" | "kv")
-        || appends
-    {
+pub(super) fn spellings<'a>(case: &Case<'a, '_>) -> Option<Ambiguity<'a>> {
+    let (history, report) = (case.history, case.report);
+    let is_invalid = report.verdict == Verdict::Invalid;
+    if !(is_invalid && history.origin().is_free_form && reads_values(&report.model, history)) {
         return None;
     }
     if let Some(rows) = part_of_an_argument(history) {
@@ -162,81 +113,59 @@ pub(super) fn spellings<'a>(
             "{part} has a value that nobody wrote, but that is a part of {whole}; a mapping names a part of a field as in \
              `args.0: input`"
         );
-        return Some(Ambiguity::unchecked(text.into()));
+        return Some(Ambiguity::unchecked(text));
     }
     let (mut written, mut reads) = (HashSet::new(), Vec::new());
-    let text = |value| name(history.values().value(value));
-    for it in accesses(history) {
+    for it in history.accesses() {
+        let text = history.text(history.written_value(it.kind, it.value));
         if !it.is_read() {
-            written.insert(text(written_value(history, it.kind, it.value)));
-        } else if !it.value.is_null()
-            && (written.contains(&text(it.value)) || is_initial(history, options, it.row))
-        {
+            written.insert(text);
+        } else if it.value.is_null() {
+            // A system can lose everything, so answers of null only count if the real ones may be in another field.
+            reads.extend((!history.origin().names_answers()).then_some(it));
+        } else if written.contains(&text) || is_initial(&history.value_at(it.row), case.options) {
             return None;
         } else {
-            reads.push((it.row, it.value));
+            reads.push(it);
         }
     }
-    // A system can lose everything, so answers of null only count if the real ones may be in another field.
-    if origin.names_answers() {
-        reads.retain(|it| !it.1.is_null());
-    }
-    let &(row, answer) = reads
-        .iter()
-        .min_by_key(|it| it.1.is_null())
-        .filter(|_| reads.len() >= READS_MIN)?;
+    let example = reads.iter().min_by_key(|it| it.value.is_null())?;
     let text = format!(
         "none of {} reads has returned a written value, but for example {} ({}); a mapping names the field with the answers as \
          `output`, and a text around them as in `\"Some(*)\": value`",
         reads.len(),
-        history.values().json(answer),
-        history.place(row)
+        history.values().json(example.value),
+        history.place(example.row)
     );
-    Some(Ambiguity::unchecked(text.into()))
+    (reads.len() >= READS_MIN).then(|| Ambiguity::unchecked(text))
 }
 
 /// A read or a `cas` that returns or expects what was only written within a list or an object, and that write.
 fn part_of_an_argument(history: &History) -> Option<[usize; 2]> {
-    // The argument of a `cas` is itself a list.
-    accesses::writes(history).find(|it| {
-        let json = history.values().json_bytes(it.value).unwrap_or_default();
-        json.iter()
-            .skip(usize::from(it.kind == Kind::Cas))
-            .any(|it| b"[{".contains(it))
+    history.writes().find(|write| {
+        let json = history.values().json_bytes(write.value).unwrap_or_default();
+        // The argument of a `cas` is itself a list.
+        let mut inner = json.iter().skip(usize::from(write.kind == Kind::Cas));
+        inner.any(|it| b"[{".contains(it))
     })?;
-    let side = |ReadOrWrite { value, kind, .. }, at: usize| {
-        let pair = history.values().pair(value).filter(|_| kind == Kind::Cas);
-        pair.map_or_else(|| history.values().value(value), |mut it| it[at].take())
+    let side = |it: Access, at: usize| {
+        let pair = history
+            .values()
+            .pair(it.value)
+            .filter(|_| it.kind == Kind::Cas);
+        pair.map_or_else(|| history.value_at(it.row), |mut pair| pair[at].take())
     };
     let (mut written, mut parts) = (HashSet::new(), HashMap::new());
-    for write in accesses::writes(history) {
+    for write in history.writes() {
         let value = side(write, 1);
-        let inner: Vec<&Value> = match &value {
-            Value::Array(items) => items.iter().collect(),
-            Value::Object(fields) => fields.values().collect(),
-            _ => Vec::new(),
-        };
-        for part in inner.into_iter().filter(|it| !it.is_null()) {
+        let fields = value.as_object().into_iter().flat_map(|it| it.values());
+        for part in fields.chain(list(&value)).filter(|it| !it.is_null()) {
             parts.entry(name(part.clone())).or_insert(write.row);
         }
         written.insert(name(value));
     }
-    let mut observations = accesses(history).filter(|it| it.is_read() || it.kind == Kind::Cas);
-    observations.find_map(|it| {
-        let found = name(side(it, 0));
-        Some([
-            it.row,
-            *parts.get(&found).filter(|_| !written.contains(&found))?,
-        ])
-    })
-}
-
-fn reason(history: &History, field: &str, (row, value): (usize, ValueId), what: &str) -> Reason {
-    let value = quoted(&name(history.values().value(value)));
-    let text = format!(
-        "the field {field:?} is unknown, and the verdict depends on whether it has {what}, such as \
-         {value} ({}); {ADVICE}",
-        history.place(row)
-    );
-    Reason::new(text, field_lines(field, &["input", "output", "ignore"]))
+    parts.retain(|part, _| !written.contains(part));
+    let observes = |it: &Access| it.is_read() || it.kind == Kind::Cas;
+    let mut observations = history.accesses().filter(observes);
+    observations.find_map(|it| Some([it.row, *parts.get(&name(side(it, 0)))?]))
 }

@@ -33,7 +33,7 @@ pub(crate) struct Marks(Vec<(&'static str, Value)>);
 
 impl Marks {
     /// Adds the marks among the ops of a part, and those of its own that a copy in blocks would get.
-    pub(crate) fn collect(&mut self, part: &History, losses: Vec<Subject>) {
+    pub(crate) fn collect(&mut self, part: &History, losses: &[Subject]) {
         for mark in part
             .marks_in_ops()
             .into_iter()
@@ -54,9 +54,10 @@ impl Marks {
 }
 
 impl History {
-    fn own_marks(&self, losses: Vec<Subject>) -> Vec<(&'static str, Value)> {
-        let subjects = self.ambiguities.iter().cloned().chain(losses);
-        let subjects = subjects.map(|subject| match subject {
+    fn own_marks(&self, losses: &[Subject]) -> Vec<(&'static str, Value)> {
+        let subjects = self.ambiguities().iter();
+        let subjects = subjects.filter(|it| !matches!(it, Subject::Value(..)));
+        let subjects = subjects.chain(losses).map(|subject| match subject {
             Subject::Unread(what, _) => (UNREAD, json!(what)),
             other => (MARK, json!(other)),
         });
@@ -68,12 +69,12 @@ impl History {
             (!ignored.is_empty()).then_some(Mark::Ignored(ignored)),
         ];
         let others = others.iter().flatten().map(|it| json!(it));
-        let others = others.chain(self.questions_as_json());
+        let others = others.chain(self.open_rows_as_json());
         subjects.chain(others.map(|it| (MARK, it))).collect()
     }
 
     /// The marks of a copy in any format. `losses` are the ambiguities that only the copy has.
-    pub(in crate::history) fn marks(&self, losses: Vec<Subject>) -> Option<History> {
+    pub(in crate::history) fn marks(&self, losses: &[Subject]) -> Option<History> {
         let last = self.len().checked_sub(1).map(|row| self.op(row));
         let (index, time) = last.map_or((0, 0), |it| (it.index.saturating_add(1), it.time));
         let op = |((f, value), number)| Op {
@@ -136,7 +137,7 @@ impl History {
                 self.origin_mut().is_mapped = true;
                 self.list_ignored_fields(&fields);
             }
-            _ if self.restore_questions(value).is_some() => {}
+            _ if self.restore_open_rows(value).is_some() => {}
             _ => {
                 let what = format!("an op {MARK:?} of the nemesis");
                 self.leave_open(Subject::Unread(what, Vec::new()));

@@ -143,7 +143,6 @@ impl History {
         self.restart = other.restart;
         self.origin.clone_from(&other.origin);
         self.recorded.clone_from(&other.recorded);
-        self.ambiguities.clone_from(&other.ambiguities);
         self.timing.clone_from(&other.timing);
     }
 
@@ -171,22 +170,21 @@ impl History {
 
     pub(in crate::history) fn leave_open(&mut self, subject: Subject) {
         if !self.is_open(&subject) {
-            self.ambiguities.push(subject);
+            self.add_subject(subject);
         }
     }
 
     pub(crate) fn is_open(&self, subject: &Subject) -> bool {
-        self.ambiguities.contains(subject)
+        self.ambiguities().contains(subject)
     }
 
-    /// What the recording leaves open, besides the outcomes in [`History::open_rows`].
     pub(crate) fn ambiguities(&self) -> &[Subject] {
-        &self.ambiguities
+        &self.origin.ambiguities
     }
 
     /// The ticks of [`Subject::Times`] and of [`Subject::Durations`], or 0.
     pub(crate) fn rounding_ns(&self) -> (u64, u64) {
-        let subjects = self.ambiguities.iter();
+        let subjects = self.ambiguities().iter();
         subjects.fold((0, 0), |(times, durations), subject| match *subject {
             Subject::Times(tick_ns) => (tick_ns, durations),
             Subject::Durations(tick_ns) => (times, tick_ns),

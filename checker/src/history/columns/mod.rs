@@ -10,7 +10,6 @@ use std::sync::{Arc, OnceLock};
 
 use serde_json::Value;
 
-use super::ambiguity::Subject;
 use super::error::Unexpected;
 use super::op::{Op, Process, Type};
 use super::values::{ValueId, Values, name};
@@ -48,7 +47,7 @@ pub struct History {
     revision: Sparse<u64>,
     /// The line of each op in the user's file. Empty if there is no such file.
     line: Vec<u32>,
-    /// The completions whose outcomes are open, with the numbers of their questions in `origin`.
+    /// The completions whose outcomes are open, with the numbers of their subjects in `origin`.
     open: Sparse<u32>,
     origin: Arc<Origin>,
     recorded: Option<Arc<recorded::Recorded>>,
@@ -62,7 +61,6 @@ pub struct History {
     restart: Option<(usize, u64)>,
     pub(crate) extent: Extent,
     pub(crate) timing: Timing,
-    ambiguities: Vec<Subject>,
     /// A by-product of pairing the ops: see [`History::may_answer`].
     pub(super) answering: OnceLock<u64>,
 }
@@ -194,7 +192,7 @@ impl History {
         for (at, (_, field)) in fields.into_iter().zip(&other.ignored_fields) {
             self.ignored_fields[at].1.append(field, first, &id);
         }
-        for subject in &other.ambiguities {
+        for subject in other.ambiguities() {
             self.leave_open(subject.clone());
         }
         for &row in [0].iter().chain(&other.index.rows) {

@@ -1,4 +1,4 @@
-//! The link between a history and the user's files: the line of each op, and the open questions.
+//! The link between a history and the user's files: the line of each op, and what they leave open.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{History, Sparse};
-use crate::history::ambiguity::{Outcomes, Question};
+use crate::history::ambiguity::{OpenRow, Outcomes};
 use crate::history::stated::Stated;
 use crate::history::{Subject, Type, ValueId};
 
@@ -19,7 +19,8 @@ pub(crate) struct Origin {
     pub(crate) files: Vec<(String, u64)>,
     /// Each field of a mapped file, with the name of its role.
     pub(crate) fields: Vec<(String, Option<&'static str>)>,
-    pub(crate) questions: Vec<Question>,
+    /// All that the recording leaves open.
+    pub(super) ambiguities: Vec<Subject>,
     /// True unless Jepsen's `type` states the outcomes. Unknown fields and odd answers may then matter.
     pub(crate) is_free_form: bool,
     /// The fields with the answers of reads, and with those of other operations.
@@ -97,13 +98,13 @@ impl History {
         }
     }
 
-    /// Gives the new ops the line of an op in another history, and the last of them its question.
+    /// Gives the new ops the line of an op in another history, and the last of them its open outcome.
     pub(in crate::history) fn copy_origin(&mut self, other: &History, row: usize) {
         if let Some(&line) = other.line.get(row) {
             self.end_line(line.into());
         }
-        if let Some(question) = other.open.get(row) {
-            self.open.push(self.len() - 1, question);
+        if let Some(subject) = other.open.get(row) {
+            self.open.push(self.len() - 1, subject);
         }
     }
 
@@ -128,20 +129,31 @@ impl History {
         }
     }
 
-    /// The completions whose outcomes are open, in order, each with its question.
-    pub(crate) fn open_rows(&self) -> impl ExactSizeIterator<Item = (usize, &Question)> {
+    /// The completions whose outcomes are open, in order.
+    pub(crate) fn open_rows(&self) -> impl ExactSizeIterator<Item = OpenRow<'_>> {
         let pairs = self.open.rows.iter().zip(&self.open.values);
-        pairs.map(|(&row, &number)| (row as usize, &self.origin.questions[number as usize]))
+        pairs.map(|(&row, &subject)| self.open_row(row, subject))
     }
 
-    /// Returns the number of the question, for [`History::set_open_rows`].
-    pub(in crate::history) fn add_question(&mut self, question: Question) -> u32 {
-        let questions = &mut self.origin_mut().questions;
-        questions.push(question);
-        questions.len() as u32 - 1
+    fn open_row(&self, row: u32, subject: u32) -> OpenRow<'_> {
+        let Subject::Value(field, value, outcomes) = &self.ambiguities()[subject as usize] else {
+            unreachable!("only values leave outcomes open");
+        };
+        OpenRow {
+            row: row as usize,
+            field,
+            value: value.into(),
+            outcomes: *outcomes,
+        }
     }
 
-    /// Takes rows with the numbers of their questions. A row may have several.
+    /// Adds a subject without a search for the same one, and returns its number.
+    pub(in crate::history) fn add_subject(&mut self, subject: Subject) -> u32 {
+        self.origin_mut().ambiguities.push(subject);
+        self.ambiguities().len() as u32 - 1
+    }
+
+    /// Takes rows with the numbers of [values](Subject::Value). A row may have several.
     pub(in crate::history) fn set_open_rows(&mut self, mut open: Vec<(u32, u32)>) {
         open.sort_unstable();
         let mut joined = HashMap::new();
@@ -151,7 +163,7 @@ impl History {
             let number = same[1..].iter().fold(first, |earlier, &(_, next)| {
                 *joined
                     .entry((earlier, next))
-                    .or_insert_with(|| self.join_questions(earlier, next))
+                    .or_insert_with(|| self.join_values(earlier, next))
             });
             rows.push(row);
             values.push(number);
@@ -159,23 +171,21 @@ impl History {
         self.open = Sparse { rows, values };
     }
 
-    /// The number of a question with the outcomes of both. If possible, it names a value that may stand for a failure.
-    fn join_questions(&mut self, first: u32, second: u32) -> u32 {
-        let [one, other] = [first, second].map(|it| &self.origin.questions[it as usize]);
+    /// The number of a value with the outcomes of both. If possible, it is one that may stand for a failure.
+    fn join_values(&mut self, first: u32, second: u32) -> u32 {
+        let [one, other] = [first, second].map(|it| self.open_row(0, it));
         if other.outcomes.is_within(one.outcomes) {
             return first;
         } else if one.outcomes.is_within(other.outcomes) {
             return second;
         }
+        let both = one.outcomes | other.outcomes;
         let named = if one.outcomes.intersects(Outcomes::NO_EFFECT) {
             one
         } else {
             other
         };
-        self.add_question(Question {
-            outcomes: one.outcomes | other.outcomes,
-            ..named.clone()
-        })
+        self.add_subject(Subject::Value(named.field.into(), named.value.into(), both))
     }
 
     pub(super) fn restore_free_form(&mut self, kept: FreeForm) {
@@ -189,26 +199,18 @@ impl History {
         }
     }
 
-    /// The open questions as a copy keeps them: `[index, field, value, outcomes]` for each op.
-    pub(super) fn questions_as_json(&self) -> Option<Value> {
-        let entry = |(row, it): (usize, &Question)| {
-            json!([self.index(row), it.field, it.value, it.outcomes])
-        };
+    /// The open rows as a copy keeps them: `[index, field, value, outcomes]` for each.
+    pub(super) fn open_rows_as_json(&self) -> Option<Value> {
+        let entry = |it: OpenRow| json!([self.index(it.row), it.field, it.value, it.outcomes]);
         (self.open_rows().len() > 0).then(|| self.open_rows().map(entry).collect())
     }
 
-    /// The reverse of [`History::questions_as_json`]. None for any other value.
-    pub(super) fn restore_questions(&mut self, json: &Value) -> Option<()> {
+    /// The reverse of [`History::open_rows_as_json`]. None for any other value.
+    pub(super) fn restore_open_rows(&mut self, json: &Value) -> Option<()> {
         let mut by_index = HashMap::new();
         for (index, field, value, outcomes) in Vec::<(u64, _, _, _)>::deserialize(json).ok()? {
-            by_index.insert(
-                index,
-                self.add_question(Question {
-                    field,
-                    value,
-                    outcomes,
-                }),
-            );
+            let subject = self.add_subject(Subject::Value(field, value, outcomes));
+            by_index.insert(index, subject);
         }
         let completions = (0..self.len()).filter(|&row| self.row(row).type_ != Type::Invoke);
         let open =
@@ -219,17 +221,14 @@ impl History {
 
     /// Opens the outcome of each `info` with the value `false`, as a copy of version 0.2 may ask.
     pub(super) fn restore_failures(&mut self) {
-        let question = self.add_question(Question {
-            field: "ok".into(),
-            value: "false".into(),
-            outcomes: Outcomes::NOT_OK,
-        });
+        let subject = Subject::Value("ok".into(), "false".into(), Outcomes::NOT_OK);
+        let subject = self.add_subject(subject);
         let no = self.values.find(&false.into());
         let open = self
             .rows()
             .zip(0..)
             .filter(|(op, _)| op.type_ == Type::Info && Some(op.value) == no);
-        self.set_open_rows(open.map(|(_, row)| (row, question)).collect());
+        self.set_open_rows(open.map(|(_, row)| (row, subject)).collect());
     }
 
     /// The number of an unknown field, for [`History::keep_value`].

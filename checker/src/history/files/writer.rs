@@ -6,7 +6,6 @@ use std::path::Path;
 
 use super::reader::Format;
 use crate::history::formats::{blocks, edn, jsonl};
-use crate::history::mapping::accesses::splits_a_key;
 use crate::history::mapping::{is_explained, is_named_like_a_key};
 use crate::history::{History, NODE_FIELDS, Subject};
 
@@ -105,7 +104,7 @@ fn write_part(
             ));
         }
     }
-    if let Some(mark) = part.marks(part.losses(format)) {
+    if let Some(mark) = part.marks(&part.losses(format)) {
         write_part(&mark, &mut output, format, false)?;
     }
     output.flush()
@@ -122,7 +121,7 @@ impl History {
         }
         let loss = |field: &str| {
             let column = self.ignored_column(field);
-            let is_key = || is_named_like_a_key(field) && splits_a_key(self, &column);
+            let is_key = || is_named_like_a_key(field) && self.splits_a_key(&column);
             if is_free_form || is_key() {
                 let what = format!("the original's field {field:?}, which this copy lacks,");
                 return Some(Subject::Unread(what, Vec::new()));

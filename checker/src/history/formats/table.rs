@@ -508,9 +508,7 @@ mod tests {
                         )
                     })
                     .collect();
-                let marks = history
-                    .marks(Vec::new())
-                    .map(|it| it.ops().collect::<Vec<_>>());
+                let marks = history.marks(&[]).map(|it| it.ops().collect::<Vec<_>>());
                 Ok::<_, String>((
                     rows,
                     marks,

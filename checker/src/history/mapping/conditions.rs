@@ -6,12 +6,13 @@ use hashbrown::HashSet;
 use serde_json::json;
 
 use super::Mapper;
+use super::accesses::is_explained;
 use super::cell::Cell;
 use super::layout::{Cells, Layout};
 use super::names::{Kind, Role, is_write};
 use super::outcomes::{Basis, Decision};
 use super::statements::{Meaning, PUT_IF_ABSENT, WITH, is_about};
-use super::suspects::{PROOFS_MIN, is_explained};
+use super::suspects::PROOFS_MIN;
 use crate::history::ambiguity::{Outcomes, field_lines};
 use crate::history::{History, Subject, Type, Unexpected};
 
@@ -136,8 +137,8 @@ impl Mapper {
         };
         let asked: HashSet<&str> = history
             .open_rows()
-            .filter(|it| it.1.outcomes.intersects(Outcomes::NO_EFFECT))
-            .map(|it| &*it.1.field)
+            .filter(|it| it.outcomes.intersects(Outcomes::NO_EFFECT))
+            .map(|it| it.field)
             .collect();
         history
             .ignored_fields()

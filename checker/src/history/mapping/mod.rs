@@ -16,6 +16,7 @@ mod conditions;
 mod contents;
 mod draft;
 mod endings;
+mod frequencies;
 mod inner_fields;
 mod jepsen;
 mod keys;
@@ -38,6 +39,7 @@ use super::clock::{Clock, Stamp};
 use super::columns::locate;
 use super::steps::is_transaction;
 use super::{History, Process, Subject, TimeUnit, Type, Unexpected, ValueId, order};
+pub(crate) use accesses::is_explained;
 pub(super) use cell::Cell;
 pub(crate) use cell::truth;
 use clients::Clients;
@@ -45,16 +47,17 @@ pub(super) use clients::note_on_names;
 pub(crate) use draft::Obstacles;
 pub(super) use draft::{draft, field_with_variants};
 use endings::{Endings, Shape};
+pub(crate) use frequencies::most_frequent;
 pub(super) use jepsen::{has_meaning, meaningful_field, with_meanings};
 use layout::{Cells, Layout, Record};
 use names::Role;
 pub(super) use names::has_other_completions;
 pub(crate) use names::{Kind, is_one_of};
-pub(crate) use odd_answers::{odd_answers, odd_answers_besides, odd_conditions};
+pub(crate) use odd_answers::{odd_answers, odd_conditions};
 pub use statements::Mapping;
 pub(super) use statements::Mode;
 use suspects::Completion;
-pub(crate) use suspects::{is_explained, is_named_like_a_key};
+pub(crate) use suspects::is_named_like_a_key;
 
 /// What the ops of one operation have in common.
 #[derive(Clone, Copy)]

@@ -9,130 +9,89 @@ use std::collections::BTreeSet;
 use hashbrown::{HashMap, HashSet};
 use serde_json::Value;
 
-use super::accesses::{kinds, writes, written_value, written_values};
+use super::accesses::Access;
 use super::cell::Cell;
 use super::names::{Kind, Word, is_one_of};
-use crate::history::ambiguity::{Outcomes, Question};
+use crate::history::ambiguity::{OpenRow, Outcomes};
 use crate::history::entry::{Entry, entries};
 use crate::history::{History, ValueId, name};
 
 const PLAIN_WRITES: &str = "write put set";
 
-/// The completions with odd answers, each with its question.
-pub(crate) fn odd_answers(history: &History) -> Vec<(usize, Question)> {
-    odd_answers_besides(history, &|_| false)
-}
-
-/// The same, if the arguments of some operations may be placeholders, and not values that were written.
-pub(crate) fn odd_answers_besides(
-    history: &History,
+/// The completions with odd answers. The arguments of operations that are unclear may be placeholders, and not values that were
+/// written.
+pub(crate) fn odd_answers<'a>(
+    history: &'a History,
     is_unclear: &dyn Fn(&str) -> bool,
-) -> Vec<(usize, Question)> {
-    let origin = history.origin();
-    let unclear: Vec<bool> = history.functions().iter().map(|f| is_unclear(f)).collect();
+) -> Vec<OpenRow<'a>> {
+    let (origin, unclear) = (history.origin(), history.by_function(is_unclear));
     if !origin.is_free_form || !(unclear.contains(&true) || may_have_any(history)) {
         return Vec::new();
     }
-    let kinds = kinds(history);
-    let kind = |entry: &Entry| kinds[history.function_of(entry.invoked as usize)];
+    let kinds = history.by_function(Kind::of);
     let entries = entries(history).unwrap_or_default();
-    let mut written = HashSet::new();
-    for entry in entries
-        .iter()
-        .filter(|it| kind(it) != Kind::Read && !unclear[history.function_of(it.invoked as usize)])
-    {
-        written.insert(written_value(history, kind(entry), entry.argument));
-    }
+    let is_clear = |it: &Access| !unclear[history.function_of(it.row)];
+    let written = |it: Access| history.written_value(it.kind, it.value);
+    let written: HashSet<ValueId> = history.writes().filter(is_clear).map(written).collect();
     let looks = LazyCell::new(|| Looks::of(history, &written));
     let sentinels = LazyCell::new(|| sentinels(history, &entries, &kinds, &written));
     let mut forms = HashMap::new();
-    let mut odd = Vec::new();
-    for entry in entries
-        .iter()
-        .filter(|it| !it.answer.is_null() && !written.contains(&it.answer))
-    {
-        let is_read = kind(entry) == Kind::Read;
-        let is_list = history
-            .values()
-            .json_bytes(entry.answer)
-            .is_some_and(|it| it.starts_with(b"["));
-        if is_list || kind(entry) == Kind::Exchange {
-            continue;
+    let odd = |entry: &Entry| {
+        let kind = kinds[history.function_of(entry.invoked as usize)];
+        let json = history.values().json_bytes(entry.answer);
+        if json.is_some_and(|it| it.starts_with(b"[")) || kind == Kind::Exchange {
+            return None;
         }
         let answer = history.values().value(entry.answer);
-        let outcomes = if is_read {
-            let of_sentinel = || {
-                sentinels
-                    .contains(&entry.answer)
-                    .then_some(Outcomes::OK | Outcomes::ABSENT)
-            };
-            looks.doubt(&answer).or_else(of_sentinel)
+        let outcomes = if kind == Kind::Read {
+            let is_sentinel = || sentinels.contains(&entry.answer);
+            let of_sentinel = || is_sentinel().then_some(Outcomes::OK | Outcomes::ABSENT);
+            looks.outcomes(&answer).or_else(of_sentinel)?
         } else {
-            forms
-                .entry(entry.f)
-                .or_insert_with(|| Forms::of(history, &entries, entry.f))
-                .doubt(&answer)
+            let function = history.function_of(entry.invoked as usize);
+            let new = || Forms::of(history, &entries, entry.f);
+            let is_odd = forms.entry(function).or_insert_with(new).is_odd(&answer);
+            is_odd.then_some(Outcomes::ANY)?
         };
-        let Some(outcomes) = outcomes else { continue };
-        let value = name(answer);
-        if !origin.plain_answers.contains(&value) {
-            let fields = origin.answer_fields.as_ref();
-            let field = fields
-                .map_or("value", |it| &it[usize::from(!is_read)])
-                .to_owned();
-            odd.push((
-                entry.ended as usize,
-                Question {
-                    field,
-                    value,
-                    outcomes,
-                },
-            ));
-        }
-    }
-    odd
+        let (value, fields) = (name(answer), origin.answer_fields.as_ref());
+        (!origin.plain_answers.contains(&value)).then(|| OpenRow {
+            row: entry.ended as usize,
+            field: fields.map_or("value", |it| &it[usize::from(kind != Kind::Read)]),
+            value: value.into(),
+            outcomes,
+        })
+    };
+    let is_unwritten = |it: &&Entry| !it.answer.is_null() && !written.contains(&it.answer);
+    let unwritten = entries.iter().filter(is_unwritten);
+    unwritten.filter_map(odd).collect()
 }
 
-/// The invocations of `cas` that expect what nobody wrote, and what would be an odd answer of a read.
-pub(crate) fn odd_conditions(history: &History) -> Vec<usize> {
-    if history.functions().iter().all(|f| Kind::of(f) != Kind::Cas) {
-        return Vec::new();
-    }
+/// The invocations of `cas` that expect what nobody wrote, and what would be an odd answer of a read. Each has its two values.
+pub(crate) fn odd_conditions(history: &History) -> Vec<(usize, [Value; 2])> {
+    let values = history.values();
     // Most conditions have a positive number, which spares parsing them.
-    let is_odd_pair = |json: &[u8]| {
+    let may_be_odd = |json: &[u8]| {
         let mut expected = json.iter().take_while(|it| **it != b',');
         json.starts_with(b"[")
             && (json.starts_with(b"[-")
                 || !(json.starts_with(b"[null") || expected.any(|it| matches!(it, b'1'..=b'9'))))
     };
-    if !history.values().all_stored().any(is_odd_pair) {
+    if !history.has_function(|f| Kind::of(f) == Kind::Cas) || !values.all_stored().any(may_be_odd) {
         return Vec::new();
     }
-    let may_be_odd = |argument: ValueId| {
-        history
-            .values()
-            .json_bytes(argument)
-            .is_some_and(is_odd_pair)
-    };
-    let written = LazyCell::new(|| written_values(history));
+    let written = LazyCell::new(|| history.written_values());
     let looks = LazyCell::new(|| Looks::of(history, &written));
-    let is_odd = |argument: ValueId| {
-        history
-            .values()
-            .pair(argument)
-            .is_some_and(|[expected, _]| {
-                !history
-                    .values()
-                    .find(&expected)
-                    .is_some_and(|it| written.contains(&it))
-                    && looks.doubt(&expected).is_some()
-                    && !history.origin().plain_answers.contains(&name(expected))
-            })
+    let is_odd = |[old, _]: &[Value; 2]| {
+        values.find(old).is_none_or(|it| !written.contains(&it))
+            && looks.outcomes(old).is_some()
+            && !history.origin().plain_answers.contains(&name(old.clone()))
     };
-    writes(history)
-        .filter(|it| it.kind == Kind::Cas && may_be_odd(it.value) && is_odd(it.value))
-        .map(|it| it.row)
-        .collect()
+    let odd = |write: Access| {
+        let json = values.json_bytes(write.value);
+        (write.kind == Kind::Cas && may_be_odd(json?)).then_some(())?;
+        Some((write.row, values.pair(write.value).filter(is_odd)?))
+    };
+    history.writes().filter_map(odd).collect()
 }
 
 /// Numbers such as 9999 that may stand for "no value": they have more digits than any that was written, and were read from a key
@@ -143,22 +102,18 @@ fn sentinels(
     kinds: &[Kind],
     written: &HashSet<ValueId>,
 ) -> HashSet<ValueId> {
-    if !history
-        .functions()
-        .iter()
-        .any(|f| is_one_of(f, PLAIN_WRITES))
-    {
-        return HashSet::new();
+    let mut found = HashSet::new();
+    if !history.has_function(|f| is_one_of(f, PLAIN_WRITES)) {
+        return found;
     }
     let digits = |value: ValueId| history.values().value(value).as_u64()?.checked_ilog10();
     let longest = written.iter().filter_map(|it| digits(*it)).max();
     // For each key, the row from which it certainly has a value.
     let mut filled: HashMap<ValueId, u32> = HashMap::new();
-    let (mut found, has_deletes) = (HashSet::new(), kinds.contains(&Kind::Delete));
     for entry in entries {
         let filled = filled.entry(entry.key).or_insert(u32::MAX);
         match kinds[history.function_of(entry.invoked as usize)] {
-            Kind::Other if !has_deletes => *filled = entry.ended.min(*filled),
+            Kind::Other if !kinds.contains(&Kind::Delete) => *filled = entry.ended.min(*filled),
             Kind::Read if entry.invoked < *filled && digits(entry.answer) > longest => {
                 found.insert(entry.answer);
             }
@@ -172,7 +127,7 @@ fn sentinels(
 fn may_have_any(history: &History) -> bool {
     let mut is_argument = vec![false; history.values().len()];
     let (mut numbers, mut largest) = (HashSet::new(), [0, 0]);
-    let kinds = kinds(history);
+    let kinds = history.by_function(Kind::of);
     let ops = history.tag_column().iter().zip(history.value_column());
     for (tag, &value) in ops.filter(|it| !it.1.is_null()) {
         let is_of_read = kinds[usize::from(tag >> 2)] == Kind::Read;
@@ -201,11 +156,8 @@ pub(super) fn without_numbers(text: &str) -> String {
     let mut pattern = String::new();
     for piece in text.split_inclusive(is_separator) {
         let word = piece.trim_end_matches(is_separator);
-        pattern.push_str(if word.bytes().any(|it| it.is_ascii_digit()) {
-            "*"
-        } else {
-            word
-        });
+        let has_digit = word.bytes().any(|it| it.is_ascii_digit());
+        pattern.push_str(if has_digit { "*" } else { word });
         pattern.push_str(&piece[word.len()..]);
     }
     pattern
@@ -221,54 +173,38 @@ struct Looks {
 
 impl Looks {
     fn of(history: &History, written: &HashSet<ValueId>) -> Looks {
-        let values = || {
-            written
-                .iter()
-                .filter(|it| !it.is_null())
-                .map(|it| history.values().value(*it))
-        };
+        let written = written.iter().filter(|it| !it.is_null());
+        let values = written.map(|it| history.values().value(*it));
         let mut pieces = HashSet::new();
-        if history
-            .functions()
-            .iter()
-            .any(|f| is_one_of(f, "append getandappend"))
-        {
-            pieces.extend(values().map(name).filter(|it| !it.is_empty()));
+        if history.has_function(|f| is_one_of(f, "append getandappend")) {
+            pieces.extend(values.clone().map(name).filter(|it| !it.is_empty()));
         }
+        let others = values.filter(|it| !it.is_number());
         Looks {
-            outlines: values()
-                .filter(|it| !it.is_number())
-                .map(|it| outline(&it))
-                .collect(),
+            outlines: others.map(|it| outline(&it)).collect(),
             lengths: pieces.iter().map(String::len).collect(),
             pieces,
         }
     }
 
     fn is_appended(&self, text: &str) -> bool {
-        let starts = self.lengths.iter().filter_map(|&length| text.get(..length));
-        let ends = self
-            .lengths
-            .iter()
-            .filter_map(|&length| text.get(text.len().checked_sub(length)?..));
-        let is_piece = |it: &str| self.pieces.contains(it);
-        starts.into_iter().any(is_piece) && ends.into_iter().any(is_piece)
+        let lengths = || self.lengths.range(..=text.len());
+        let is_piece = |part: Option<&str>| part.is_some_and(|it| self.pieces.contains(it));
+        lengths().any(|&length| is_piece(text.get(..length)))
+            && lengths().any(|length| is_piece(text.get(text.len() - length..)))
     }
 
     /// The outcomes of a read whose answer nobody wrote. None if that is an ordinary wrong answer.
-    fn doubt(&self, answer: &Value) -> Option<Outcomes> {
-        let cell = Cell::of(answer);
-        if cell.is_zero() || answer.as_str().and_then(Word::parse) == Some(Word::Absent) {
+    fn outcomes(&self, answer: &Value) -> Option<Outcomes> {
+        if Cell::of(answer).is_zero() || answer.as_str().and_then(Word::parse) == Some(Word::Absent)
+        {
             return Some(Outcomes::OK | Outcomes::ABSENT);
         }
+        let is_word = |text: &str| text.len() > 1 && !text.bytes().any(|it| it.is_ascii_digit());
         let is_odd = match answer {
             Value::Number(number) => number.as_i64().is_some_and(|it| it < 0),
             Value::String(text) if self.is_appended(text) || text.parse::<u64>().is_ok() => false,
-            Value::String(text)
-                if text.len() > 1 && !text.bytes().any(|it| it.is_ascii_digit()) =>
-            {
-                true
-            }
+            Value::String(text) if is_word(text) => true,
             _ => !self.outlines.contains(&outline(answer)),
         };
         is_odd.then_some(Outcomes::ANY)
@@ -284,12 +220,7 @@ fn outline(value: &Value) -> String {
         _ => it,
     };
     match value {
-        Value::String(text) => text
-            .chars()
-            .map(class)
-            .collect::<BTreeSet<_>>()
-            .into_iter()
-            .collect(),
+        Value::String(text) => String::from_iter(text.chars().map(class).collect::<BTreeSet<_>>()),
         Value::Object(fields) => fields.keys().flat_map(|it| ["{", it]).collect(),
         Value::Bool(_) => "boolean".to_owned(),
         _ => String::new(),
@@ -313,20 +244,15 @@ impl Forms {
         let own = || entries.iter().filter(|it| it.is_ok() && it.f == f);
         let answers: HashSet<ValueId> = own().map(|it| it.answer).collect();
         let numbers = || answers.iter().filter_map(|it| it.small_integer());
-        let mut forms = answers
-            .iter()
-            .map(|it| without_numbers(&history.values().json(*it)));
+        let form = |answer: &ValueId| without_numbers(&history.values().json(*answer));
+        let mut forms = answers.iter().map(form);
         let first = forms.next();
         let has_effect = || {
-            let others = entries
-                .iter()
-                .filter(|it| it.f != f && it.answer != it.argument);
+            let is_other = |it: &&Entry| it.f != f && it.answer != it.argument;
+            let others = entries.iter().filter(is_other);
             let read: HashSet<ValueId> = others.map(|it| it.answer).collect();
             own().any(|it| !it.argument.is_null() && read.contains(&it.argument))
-                || history
-                    .functions()
-                    .iter()
-                    .all(|it| it == f || Kind::of(it) == Kind::Read)
+                || !history.has_function(|other| other != f && Kind::of(other) != Kind::Read)
         };
         let has_zero = |answer: &ValueId| match history.values().value(*answer) {
             Value::Object(fields) => fields.values().any(|it| *it == 0),
@@ -342,15 +268,14 @@ impl Forms {
         }
     }
 
-    fn doubt(&self, answer: &Value) -> Option<Outcomes> {
+    fn is_odd(&self, answer: &Value) -> bool {
         let cell = Cell::of(answer);
-        let is_odd = match (&cell, Word::of(&cell).and_then(Word::outcome)) {
+        match (&cell, Word::of(&cell).and_then(Word::outcome)) {
             (Cell::Integer(_) | Cell::Other(_), _) if self.has_codes => true,
             (Cell::Integer(400..), _) => self.has_status,
             (Cell::Integer(_) | Cell::Boolean(_) | Cell::Text(""), _) => false,
             (_, Some(outcome)) => outcome != Outcomes::OK,
             _ => !self.is_uniform && !answer.is_number() && cell.boolean().is_none(),
-        };
-        is_odd.then_some(Outcomes::ANY)
+        }
     }
 }

@@ -8,14 +8,14 @@ use std::cell::LazyCell;
 
 use hashbrown::{HashMap, HashSet};
 
-use super::accesses::written_value;
+use super::accesses::is_explained;
 use super::cell::Cell;
-use super::names::{Kind, Role, Word};
+use super::names::{Kind, Word};
 use super::odd_answers::without_numbers;
 use super::outcomes::Basis;
 use super::statements::scoped;
-use crate::history::ambiguity::{Outcomes, Question};
-use crate::history::{History, ValueId, clock, name};
+use crate::history::ambiguity::Outcomes;
+use crate::history::{History, Subject, ValueId, clock, name};
 
 /// Words in a name that make a field suspect even if the history is too short to show its use.
 const OUTCOME_WORDS: &str = "err error errors errno fail failed failure status state code ok success timeout timed \
@@ -61,7 +61,7 @@ impl Proofs {
             });
         let written: HashSet<ValueId> = writes
             .iter()
-            .map(|it| written_value(history, it.kind, it.argument))
+            .map(|it| history.written_value(it.kind, it.argument))
             .collect();
         reads.retain(|it| !history.values().is_zero(answer(it.row)));
         if reads.iter().any(|it| written.contains(&answer(it.row))) {
@@ -371,14 +371,6 @@ impl Column<'_> {
     }
 }
 
-/// True if the name of a field shows that it is a measurement, or a mark that models know.
-pub(crate) fn is_explained(field: &str) -> bool {
-    field.starts_with("final")
-        || clock::of_field(field).is_some()
-        || (clock::words(field).count() > 1 && clock::unit_of_name(field).is_some())
-        || Role::usual(field).is_some_and(Role::is_time)
-}
-
 pub(crate) fn is_named_like_a_key(field: &str) -> bool {
     const WORDS: &str = "key account register reg object obj resource variable var item row doc document entity \
         path file lock mutex queue topic stream slot cell counter bucket table partition shard";
@@ -389,7 +381,7 @@ pub(crate) fn is_named_like_a_key(field: &str) -> bool {
 pub(super) fn ask(history: &mut History, completions: &[Completion]) -> Vec<(u32, u32)> {
     let mut open = Vec::new();
     for (question, rows) in questions(history, completions) {
-        let number = history.add_question(question);
+        let number = history.add_subject(question);
         open.extend(rows.into_iter().map(|row| (row, number)));
     }
     open
@@ -417,10 +409,10 @@ fn by_wording(history: &History, mut column: Vec<ValueId>) -> Vec<ValueId> {
     column
 }
 
-fn questions(history: &History, completions: &[Completion]) -> Vec<(Question, Vec<u32>)> {
+fn questions(history: &History, completions: &[Completion]) -> Vec<(Subject, Vec<u32>)> {
     let sample = Proofs::of(history, &completions[..completions.len().min(SAMPLE)]);
     let proofs = LazyCell::new(|| Proofs::of(history, completions));
-    let mut questions: Vec<(Question, Vec<u32>)> = Vec::new();
+    let mut questions: Vec<(Subject, Vec<u32>)> = Vec::new();
     for field in history.ignored_fields().filter(|it| !is_explained(it)) {
         let column = Column {
             history,
@@ -448,14 +440,8 @@ fn questions(history: &History, completions: &[Completion]) -> Vec<(Question, Ve
                 .entry((operation, column.at(row), outcomes))
                 .or_insert_with(|| {
                     let value = name(history.values().value(column.at(row)));
-                    questions.push((
-                        Question {
-                            field: operation.map_or_else(|| field.to_owned(), |f| scoped(field, f)),
-                            value,
-                            outcomes,
-                        },
-                        Vec::new(),
-                    ));
+                    let field = operation.map_or_else(|| field.to_owned(), |f| scoped(field, f));
+                    questions.push((Subject::Value(field, value, outcomes), Vec::new()));
                     questions.len() - 1
                 });
             questions[number].1.push(row);

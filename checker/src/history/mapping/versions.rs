@@ -4,8 +4,9 @@ use hashbrown::{HashMap, HashSet};
 use serde_json::{Value, json};
 
 use super::Mapper;
+use super::accesses::is_explained;
 use super::names::{Kind, Role};
-use super::suspects::{SAMPLE, is_explained};
+use super::suspects::SAMPLE;
 use crate::history::ambiguity::{Outcomes, field_lines};
 use crate::history::{History, Subject, Type, Unexpected, ValueId};
 
@@ -62,8 +63,8 @@ impl Mapper {
     fn changes(&self, history: &History) -> impl Iterator<Item = Change> {
         let open = history
             .open_rows()
-            .filter(|it| !it.1.outcomes.is_within(Outcomes::NO_EFFECT));
-        let open: HashSet<usize> = open.map(|it| it.0).collect();
+            .filter(|it| !it.outcomes.is_within(Outcomes::NO_EFFECT));
+        let open: HashSet<usize> = open.map(|it| it.row).collect();
         self.invocations(history)
             .zip(&self.endings.rows)
             .filter_map(move |((row, is_ok), &(end, _))| {

@@ -318,14 +318,12 @@ impl<'a> Draft<'a> {
 
 /// The values that are open questions, by their fields.
 fn open_values(history: &History) -> Asked<'_> {
-    let (odd, mut asked) = (odd_answers(history), Asked::new());
-    for (row, question) in history
-        .open_rows()
-        .chain(odd.iter().map(|it| (it.0, &it.1)))
-    {
-        let values = asked.entry(question.field.clone()).or_default();
+    let mut asked = Asked::new();
+    for open in history.open_rows().chain(odd_answers(history, &|_| false)) {
+        let row = open.row;
+        let values = asked.entry(open.field.to_owned()).or_default();
         values
-            .entry(question.value.clone())
+            .entry(open.value.into_owned())
             .or_insert(Uses {
                 count: 0,
                 history,

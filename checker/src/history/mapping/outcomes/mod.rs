@@ -12,8 +12,8 @@ use super::layout::Layout;
 use super::names::{Kind, Role, is_one_of, is_usual_error};
 use super::signals::{Signal, Source};
 use super::statements::scoped;
-use crate::history::ambiguity::{Outcomes, Question};
-use crate::history::{History, Type, Unexpected, ValueId};
+use crate::history::ambiguity::Outcomes;
+use crate::history::{History, Subject, Type, Unexpected, ValueId};
 
 type Signals<'a> = SmallVec<[Signal<'a>; 2]>;
 
@@ -441,11 +441,9 @@ impl<'a> Usage<'a> {
             decision.content = self.answer(history, shape, &signals, holds);
         }
         if let Some(signal) = decisive.filter(|_| !outcomes.is_single()) {
-            decision.question = Some(history.add_question(Question {
-                field: unfit.map_or_else(|| self.layout.names[signal.field].clone(), |it| it.0),
-                value: Cell::of(signal.value).name().into_owned(),
-                outcomes,
-            }));
+            let field = unfit.map_or_else(|| self.layout.names[signal.field].clone(), |it| it.0);
+            let value = Cell::of(signal.value).name().into_owned();
+            decision.question = Some(history.add_subject(Subject::Value(field, value, outcomes)));
         }
         decision.basis = match decisive {
             _ if type_.is_some() || !shape.has_end || decision.question.is_some() => Basis::Settled,
