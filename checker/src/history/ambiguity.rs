@@ -38,6 +38,14 @@ pub(crate) enum Subject {
     Value(String, String, Outcomes),
 }
 
+impl Subject {
+    /// A field that was not understood. The remark follows its name.
+    pub(super) fn of_field(field: &str, remark: &str, meanings: &[&str]) -> Self {
+        let what = format!("the field {field:?}{remark}");
+        Subject::Unread(what, field_lines(field, meanings))
+    }
+}
+
 /// For each meaning, the line of a mapping that gives it to a field.
 pub(crate) fn field_lines(field: &str, meanings: &[&str]) -> Vec<Value> {
     let line = |meaning| json!({"fields": {field: meaning}});

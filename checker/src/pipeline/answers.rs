@@ -310,10 +310,11 @@ fn without_answers<'a>(history: &History, writes: impl IntoIterator<Item = &'a W
 /// The history in which these writes are operations whose answers the model checks. Fails with a
 /// write whose answer cannot have this meaning.
 fn with_meaning(history: &History, writes: &[Writes], meaning: Answers) -> Result<History, Call> {
+    let example = |it: &Writes| it.answered.first().copied().unwrap_or(it.calls[0]);
+    let reading = |it: &Writes| it.operation.reading(meaning).ok_or_else(|| example(it));
+    let readings: Vec<_> = writes.iter().map(reading).collect::<Result<_, _>>()?;
     let mut read = history.clone();
-    for it in writes {
-        let example = || it.answered.first().copied().unwrap_or(it.calls[0]);
-        let reading = it.operation.reading(meaning).ok_or_else(example)?;
+    for (it, reading) in writes.iter().zip(readings) {
         read.rename_function(it.function, reading.f);
         for &call in &it.calls {
             let [invocation, completion] = [call.invoke as usize, call.complete as usize];

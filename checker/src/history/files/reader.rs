@@ -9,7 +9,6 @@ use serde_json::Value;
 
 use super::segments::{self, Segment};
 use crate::budget::Limits;
-use crate::history::ambiguity::field_lines;
 use crate::history::formats::{
     WHOLE_MAX, bincode, blocks, cobra, edn, etcd, jepsen, json, jsonl_pieces, polysi, table, text,
     tuples, whole,
@@ -367,8 +366,8 @@ fn parse(
         if is_full {
             tuples::split(&mut history, &mut options.independent);
             if let Some(field) = meaningful_field(&history) {
-                let what = format!("the field {field:?}, which first occurs late in a large file,");
-                history.leave_open(Subject::Unread(what, field_lines(field, &["ignore"])));
+                let remark = ", which first occurs late in a large file,";
+                history.leave_open(Subject::of_field(field, remark, &["ignore"]));
             }
             each(history.take())?;
         }

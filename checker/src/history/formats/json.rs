@@ -11,7 +11,6 @@ use super::fields::{Lines, Names, Records};
 use super::jsonl::{Header, long_integer};
 use super::{dbcop, etcd};
 use crate::budget::Limits;
-use crate::history::ambiguity::field_lines;
 use crate::history::mapping::is_one_of;
 use crate::history::{History, Mapping, ReadError, Subject, Unexpected};
 
@@ -112,8 +111,8 @@ fn add_top_fields(history: &mut History, fields: Vec<(String, Value)>) {
         } else if known.is_null() || *known == value {
             history.origin_mut().stated.initial = value;
         } else {
-            let what = format!("the field {name:?}, which has several values,");
-            history.leave_open(Subject::Unread(what, field_lines(&name, &["ignore"])));
+            let remark = ", which has several values,";
+            history.leave_open(Subject::of_field(&name, remark, &["ignore"]));
         }
     }
     history.list_ignored_fields(&ignored);

@@ -15,6 +15,10 @@ pub(in crate::history) enum Cell<'a> {
     Other(Cow<'a, Value>),
 }
 
+/// The cells of a record, each with the number of its field.
+pub(in crate::history) type Cells<'a> = [(usize, Cell<'a>)];
+pub(super) type OwnCells<'a> = Vec<(usize, Cell<'a>)>;
+
 /// What the last `*` of a pattern stands for. None if it has none, or does not match.
 pub(super) fn last_match<'a>(pattern: &str, text: &'a str) -> Option<&'a str> {
     let (first, rest) = pattern.split_once('*')?;

@@ -6,7 +6,7 @@
 use hashbrown::HashMap;
 
 use super::cell::Cell;
-use super::spans;
+use super::{Result, spans};
 use crate::history::{History, Process, Subject, Type, Unexpected, ValueId};
 use crate::sort::{Sort, positions_by_time};
 
@@ -32,7 +32,7 @@ pub(super) struct Clients {
 
 impl Clients {
     #[inline]
-    pub(super) fn number(&mut self, cell: &Cell) -> Result<Option<u32>, Unexpected> {
+    pub(super) fn number(&mut self, cell: &Cell) -> Result<Option<u32>> {
         Ok(Some(match cell {
             Cell::Null => return Ok(None),
             Cell::Integer(number @ 0..0x7fff_ffff) if self.numbers.is_empty() => {
@@ -41,10 +41,9 @@ impl Clients {
             }
             Cell::Text("nemesis") => Process::NEMESIS,
             _ if self.has_numbers => {
-                return Err(Unexpected::new(
-                    "processes that all have names, or all have numbers below 2147483647",
-                    cell.value(),
-                ));
+                let expected =
+                    "processes that all have names, or all have numbers below 2147483647";
+                return Err(Unexpected::new(expected, cell.value()));
             }
             _ => self.number_of_name(&cell.name()),
         }))
@@ -78,12 +77,7 @@ impl Clients {
         *self.numbers.entry_ref(name).or_insert(next)
     }
 
-    pub(super) fn open(
-        &mut self,
-        row: usize,
-        id: ValueId,
-        process: Option<u32>,
-    ) -> Result<(), Unexpected> {
+    pub(super) fn open(&mut self, row: usize, id: ValueId, process: Option<u32>) -> Result<()> {
         self.events.push((row as u32, true));
         let before = self.last.insert((ValueId::NULL, process), row);
         let overlaps =
@@ -93,16 +87,12 @@ impl Clients {
             let same = self.last.insert((id, process), row);
             self.last.insert((id, None), row);
             if same.is_some_and(|it| self.events[it].1) {
-                return Err(Unexpected::new(
-                    "an ID of its own for each operation",
-                    "one that is still in use",
-                ));
+                let expected = "an ID of its own for each operation";
+                return Err(Unexpected::new(expected, "one that is still in use"));
             }
         } else if overlaps && process.is_none() {
-            return Err(Unexpected::new(
-                "a process or an ID on overlapping operations",
-                "none; use --field process=NAME",
-            ));
+            let expected = "a process or an ID on overlapping operations";
+            return Err(Unexpected::new(expected, "none; use --field process=NAME"));
         }
         Ok(())
     }
@@ -113,23 +103,20 @@ impl Clients {
         row: usize,
         id: ValueId,
         process: Option<u32>,
-    ) -> Result<Option<usize>, Unexpected> {
+    ) -> Result<Option<usize>> {
         if process == Some(Process::NEMESIS) {
             self.events.push((row as u32, false));
             return Ok(None);
         }
         let find = |key| self.last.get(&key).copied().filter(|&it| self.events[it].1);
-        let by_id = find((id, process))
-            .or(find((id, None)))
-            .filter(|_| !id.is_null());
+        let by_id = (!id.is_null()).then(|| find((id, process)).or(find((id, None))));
+        let by_id = by_id.flatten();
         let invocation = by_id.or(find((ValueId::NULL, process)));
         self.has_ids |= by_id.is_some();
         self.lacks_ids |= by_id.is_none();
         if self.has_ids && self.lacks_ids {
-            return Err(Unexpected::new(
-                "each completion after the invocation with its ID",
-                "one without",
-            ));
+            let expected = "each completion after the invocation with its ID";
+            return Err(Unexpected::new(expected, "one without"));
         }
         self.events.push((invocation.unwrap_or(row) as u32, false));
         if let Some(invocation) = invocation {
@@ -139,10 +126,9 @@ impl Clients {
     }
 
     /// The row of the invocation of a completion.
-    pub(super) fn invocation(&self, row: u32) -> u32 {
-        self.events
-            .get(row as usize)
-            .map_or_else(|| row - 1, |it| it.0)
+    pub(super) fn invocation(&self, row: u32) -> usize {
+        let event = self.events.get(row as usize);
+        event.map_or_else(|| row - 1, |it| it.0) as usize
     }
 
     pub(super) fn settle_events(&self, history: &mut History) {
@@ -156,13 +142,12 @@ impl Clients {
 
     /// Takes a history in which each completion follows its invocation, and puts the operations of each
     /// client in their order.
-    pub(super) fn settle_rows(&self, history: &mut History) -> Result<(), Unexpected> {
+    pub(super) fn settle_rows(&self, history: &mut History) -> Result<()> {
         let spans = history.time_column().as_chunks::<2>().0;
         if let Some(at) = spans.iter().position(|[start, end]| end < start) {
-            return Err(Unexpected::new(
-                "operations that end after they start",
-                format!("the opposite in {}", history.place(2 * at)),
-            ));
+            let expected = "operations that end after they start";
+            let found = format!("the opposite in {}", history.place(2 * at));
+            return Err(Unexpected::new(expected, found));
         }
         if spans::are_far_apart(history) {
             history.leave_open(Subject::Clocks);
@@ -219,16 +204,11 @@ fn is_in_turn(history: &mut History, as_recorded: bool) -> bool {
 /// Sorts the operations by their starts and then by their ends. True if the clients are then in turn.
 fn sort_operations(history: &mut History) -> bool {
     let spans = history.time_column().as_chunks::<2>().0;
-    let by_end = positions_by_time(&spans.iter().map(|it| it[1]).collect::<Vec<_>>());
-    let by_start = positions_by_time(
-        &by_end
-            .iter()
-            .map(|&it| spans[it as usize][0])
-            .collect::<Vec<_>>(),
-    );
-    let rows = by_start
-        .iter()
-        .flat_map(|&it| [0, 1].map(|op| 2 * by_end[it as usize] + op));
+    let ends: Vec<u64> = spans.iter().map(|it| it[1]).collect();
+    let by_end = positions_by_time(&ends);
+    let starts: Vec<u64> = by_end.iter().map(|&it| spans[it as usize][0]).collect();
+    let by_start = positions_by_time(&starts).into_iter();
+    let rows = by_start.flat_map(|it| [0, 1].map(|op| 2 * by_end[it as usize] + op));
     *history = history.renumbered(&rows.collect::<Vec<_>>());
     is_in_turn(history, false)
 }
@@ -248,12 +228,8 @@ pub(in crate::history) fn note_on_names(numbers: &HashMap<String, u32>) -> Strin
     let mut names: Vec<_> = numbers.iter().map(|(name, at)| (at, name)).collect();
     names.sort_unstable();
     let shown = names.iter().take(SHOWN_MAX);
-    let shown: Vec<String> = shown
-        .map(|(at, name)| format!("{at} is {name:?}"))
-        .collect();
+    let shown = shown.map(|(at, name)| format!("{at} is {name:?}"));
+    let shown = shown.collect::<Vec<_>>().join(", ");
     let more = if names.len() > SHOWN_MAX { ", …" } else { "" };
-    format!(
-        "processes are numbered as they appear: {}{more}",
-        shown.join(", ")
-    )
+    format!("processes are numbered as they appear: {shown}{more}")
 }

@@ -2,42 +2,33 @@
 
 use std::collections::BTreeSet;
 
-use hashbrown::HashSet;
 use serde_json::json;
 
-use super::Mapper;
-use super::accesses::is_explained;
-use super::cell::Cell;
-use super::layout::{Cells, Layout};
+use super::cell::{Cell, Cells};
+use super::layout::Layout;
 use super::names::{Kind, Role, is_write};
-use super::outcomes::{Basis, Decision};
-use super::statements::{Meaning, PUT_IF_ABSENT, WITH, is_about};
+use super::outcomes::Decision;
+use super::statements::{Entry, Meaning, PUT_IF_ABSENT, WITH, is_about};
 use super::suspects::PROOFS_MIN;
+use super::{Mapper, Result};
 use crate::history::ambiguity::{Outcomes, field_lines};
-use crate::history::{History, Subject, Type, Unexpected};
+use crate::history::{History, Subject, Type};
 
 impl Layout {
     /// An entry of the mapping for a field that tells refusals by its absence, if the whole file lacks that field.
     fn missing_flag(&self) -> Option<&String> {
-        let flags = self
-            .mapping
-            .fields
-            .iter()
-            .filter(|it| it.role == Role::Applied);
-        let is_omission = |(value, meaning): &(String, Meaning)| {
-            value == "null" && *meaning == Meaning::Outcome(Outcomes::MISMATCH)
-        };
-        let omissions = self
-            .mapping
-            .outcomes
-            .iter()
-            .filter(|it| it.1.iter().any(is_omission));
+        let (fields, sections) = (self.mapping.fields.iter(), self.mapping.outcomes.iter());
+        let flags = fields.filter(|it| it.role == Role::Applied);
+        let omission: Entry = ("null".into(), Meaning::Outcome(Outcomes::MISMATCH));
+        let omissions = sections.filter(|it| it.1.contains(&omission));
         let mut entries = flags.map(|it| &it.name).chain(omissions.map(|it| &it.0));
-        entries.find(|entry| !self.names.iter().any(|field| is_about(entry, field)))
+        entries.find(|it| self.is_missing(it))
     }
 
     /// `set with mode` or `set with mode=NX`, if the mapping tells such operations apart and the record has that field.
+    #[inline]
     pub(super) fn variant_name(&self, operation: &str, cells: &Cells) -> Option<String> {
+        self.has_variants.then_some(())?;
         let mut own = self.mapping.variants().filter(|it| it.0 == operation);
         own.find_map(|(_, field)| {
             let (_, cell) = cells.iter().find(|it| self.names[it.0] == field)?;
@@ -58,29 +49,20 @@ impl Mapper {
         &self,
         history: &mut History,
         decisions: &[Decision],
-    ) -> Result<(), Unexpected> {
-        if history.origin().is_free_form {
-            for subject in self.options(history) {
-                history.leave_open(subject);
+    ) -> Result<()> {
+        for subject in self.options(history) {
+            history.leave_open(subject);
+        }
+        let layout = &self.layout;
+        for (value, meaning) in layout.mapping.outcomes_of(layout.field(Role::Old)) {
+            if layout.has(Role::Old) && *meaning == Meaning::Outcome(Outcomes::OK) {
+                history.origin_mut().plain_answers.insert(value.clone());
             }
         }
-        let conditions = self
-            .layout
-            .mapping
-            .outcomes_of(self.layout.field(Role::Old).unwrap_or_default());
-        let ordinary = conditions
-            .iter()
-            .filter(|it| it.1 == Meaning::Outcome(Outcomes::OK));
-        history
-            .origin_mut()
-            .plain_answers
-            .extend(ordinary.map(|it| it.0.clone()));
         let mut endings = self.endings.distinct.iter().zip(decisions);
-        let has_assumed_condition = endings.any(|(ending, decision)| {
-            self.kinds[usize::from(ending.shape.f)].is_conditional()
-                && matches!(decision.basis, Basis::Assumed | Basis::Affirmed)
-        });
-        if let Some(field) = self.layout.missing_flag().filter(|_| has_assumed_condition) {
+        let has_assumed_condition =
+            endings.any(|it| it.0.shape.kind.is_conditional() && it.1.basis.is_success());
+        if let Some(field) = layout.missing_flag().filter(|_| has_assumed_condition) {
             let what = format!(
                 "the mapping's entry {field:?}, whose field no record has (it is misspelt, or no condition ever held),"
             );
@@ -96,15 +78,13 @@ impl Mapper {
         is_write(self.layout.mapping.renamed(operation))
     }
 
-    /// The invocation of each operation, and whether it has succeeded.
-    pub(super) fn invocations(&self, history: &History) -> impl Iterator<Item = (usize, bool)> {
+    /// The rows of each operation, and whether it has succeeded.
+    pub(super) fn operations(&self, history: &History) -> impl Iterator<Item = ([usize; 2], bool)> {
         let refused = history.values().find(&false.into());
-        self.endings.rows.iter().map(move |&(row, _)| {
-            let op = history.row(row as usize);
-            (
-                self.clients.invocation(row) as usize,
-                op.type_ == Type::Ok && Some(op.value) != refused,
-            )
+        self.endings.rows.iter().map(move |&(end, _)| {
+            let op = history.row(end as usize);
+            let is_ok = op.type_ == Type::Ok && Some(op.value) != refused;
+            ([self.clients.invocation(end), end as usize], is_ok)
         })
     }
 
@@ -113,11 +93,9 @@ impl Mapper {
         let option = |field: &str| {
             let column = history.ignored_column(field);
             let mut counts = vec![[0; 2]; self.kinds.len()];
-            for (row, is_ok) in self.invocations(history) {
-                let (f, is_set) = (
-                    history.function_of(row),
-                    !history.values().is_zero(column[row]),
-                );
+            for ([row, _], is_ok) in self.operations(history) {
+                let f = history.function_of(row);
+                let is_set = !history.values().is_zero(column[row]);
                 if is_set && self.kinds[f] == Kind::Read {
                     return None;
                 }
@@ -135,24 +113,17 @@ impl Mapper {
             );
             Some(Subject::Unread(what, lines))
         };
-        let asked: HashSet<&str> = history
-            .open_rows()
-            .filter(|it| it.outcomes.intersects(Outcomes::NO_EFFECT))
-            .map(|it| it.field)
-            .collect();
-        history
-            .ignored_fields()
-            .filter(|it| !is_explained(it) && !asked.iter().any(|name| is_about(name, it)))
-            .filter_map(option)
-            .collect()
+        let is_asked = |field: &str| {
+            let mut open = history.open_rows();
+            open.any(|it| it.outcomes.intersects(Outcomes::NO_EFFECT) && is_about(it.field, field))
+        };
+        let is_suspect = |field: &&str| history.origin().is_free_form && !is_asked(field);
+        let fields = history.unexplained_fields().filter(is_suspect);
+        fields.filter_map(option).collect()
     }
 
     /// Turns the writes that have found no value into reads: no model has a write that needs a value.
-    fn settle_refusals(
-        &self,
-        history: &mut History,
-        decisions: &[Decision],
-    ) -> Result<(), Unexpected> {
+    fn settle_refusals(&self, history: &mut History, decisions: &[Decision]) -> Result<()> {
         let (mut unexplained, mut has_reads) = (BTreeSet::new(), false);
         for &(row, ending) in &self.endings.rows {
             let Some(refusal) = decisions[ending as usize].refusal else {
@@ -165,10 +136,7 @@ impl Mapper {
                         Some(number) => number as u16,
                         None => history.try_function("read")?,
                     };
-                    history.set_read_of_null(
-                        [self.clients.invocation(row) as usize, row as usize],
-                        read,
-                    );
+                    history.set_read_of_null([self.clients.invocation(row), row as usize], read);
                     has_reads = true;
                 }
                 // Such as the conflict of a transaction.

@@ -6,6 +6,7 @@
 use serde_json::Value;
 
 use super::cell::Cell;
+use super::names::Kind;
 
 /// The number of recent endings that a record is compared with.
 const RECENT: usize = 4;
@@ -27,6 +28,7 @@ pub(super) enum Answer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Shape {
     pub(super) f: u16,
+    pub(super) kind: Kind,
     pub(super) answer: Answer,
     /// True if the field `output` has a value.
     pub(super) has_output: bool,
@@ -35,6 +37,10 @@ pub(super) struct Shape {
 }
 
 impl Shape {
+    pub(super) fn has_read(self) -> bool {
+        self.kind == Kind::Read && self.answer == Answer::Data
+    }
+
     fn slot(self) -> usize {
         usize::from(self.f) << 6
             | (self.answer as usize) << 3
@@ -91,14 +97,14 @@ impl Endings {
     /// Takes over the endings of a later part of the file. `functions` has the new numbers of its functions.
     pub(super) fn append(&mut self, other: Endings, first_row: usize, functions: &[u16]) {
         let known = self.distinct.len() as u32;
-        let rows = other.rows.iter();
-        self.rows
-            .extend(rows.map(|(row, ending)| (row + first_row as u32, ending + known)));
-        self.distinct
-            .extend(other.distinct.into_iter().map(|mut ending| {
-                ending.shape.f = functions[usize::from(ending.shape.f)];
-                ending.first_row += first_row;
-                ending
-            }));
+        self.rows.reserve(other.rows.len());
+        for (row, ending) in other.rows {
+            self.rows.push((row + first_row as u32, ending + known));
+        }
+        for mut ending in other.distinct {
+            ending.shape.f = functions[usize::from(ending.shape.f)];
+            ending.first_row += first_row;
+            self.distinct.push(ending);
+        }
     }
 }

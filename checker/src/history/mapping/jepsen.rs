@@ -7,8 +7,7 @@ use serde_json::Map;
 
 use super::cell::Cell;
 use super::names::{Kind, Role};
-use super::{Mapper, Mapping};
-use crate::history::ambiguity::field_lines;
+use super::{Mapper, Mapping, Result};
 use crate::history::{History, Process, Subject, Type, Unexpected};
 
 /// True if the usual role of a field bears on the key, the values or the outcome of an op.
@@ -46,60 +45,47 @@ pub(in crate::history) fn with_meanings(mut history: History, mapping: &Mapping)
         return history;
     };
     map_again(&history, mapping).unwrap_or_else(|Unexpected { expected, found }| {
-        let what = format!("the field {field:?} (expected {expected}, found {found})");
-        history.leave_open(Subject::Unread(what, field_lines(&field, &["ignore"])));
+        let remark = format!(" (expected {expected}, found {found})");
+        history.leave_open(Subject::of_field(&field, &remark, &["ignore"]));
         history
     })
 }
 
-fn map_again(history: &History, mapping: &Mapping) -> Result<History, Unexpected> {
-    let (fields, others): (Vec<&str>, Vec<&str>) = history
-        .ignored_fields()
-        .partition(|it| adds_meaning(history, it));
+fn map_again(history: &History, mapping: &Mapping) -> Result<History> {
+    let fields = history.ignored_fields();
+    let (fields, others): (Vec<&str>, Vec<&str>) = fields.partition(|it| adds_meaning(history, it));
     let (mut mapper, mut result) = (Mapper::new(mapping), History::new());
-    let mut outputs = fields.clone();
-    outputs.retain(|it| Role::usual(it) == Some(Role::Output));
+    let is_output = |field: &&str| Role::usual(field) == Some(Role::Output);
+    let outputs: Vec<&str> = fields.iter().copied().filter(is_output).collect();
     // These get the first numbers.
     for name in ["process", "type", "f", "key", "value", "error", "node"] {
         mapper.field(name)?;
     }
     for (row, op) in history.rows().enumerate() {
-        let [key, answer, error, node] = [
-            Some(op.key),
-            Some(op.value),
-            history.error_id(row),
-            history.node(row),
-        ]
-        .map(|id| history.values().value(id.unwrap_or_default()));
-        let mut further = Map::new();
-        for (field, value) in history
-            .ignored_fields_of(row)
-            .filter(|it| fields.contains(&it.0))
+        let (error, node) = (history.error_id(row), history.node(row));
+        let ids = [Some(op.key), Some(op.value), error, node];
+        let values = ids.map(|it| history.values().value(it.unwrap_or_default()));
+        let all = history.ignored_fields_of(row);
+        let further = all.filter(|it| fields.contains(&it.0));
+        let further: Map<_, _> = further.map(|it| (it.0.to_owned(), it.1)).collect();
+        let is_second = |field: &&str| further.get(*field).is_some_and(|it| *it != values[1]);
+        if let Some(field) = outputs.iter().copied().find(is_second)
+            && op.type_ == Type::Ok
+            && !op.value.is_null()
+            && Kind::of(mapping.renamed(op.f)) == Kind::Read
         {
-            let is_second = op.type_ == Type::Ok && !answer.is_null() && answer != value;
-            if is_second
-                && outputs.contains(&field)
-                && Kind::of(mapping.renamed(op.f)) == Kind::Read
-            {
-                let found = format!(
-                    "one in \"value\" and one in {field:?}; use --field output={field} or --field ignore={field}"
-                );
-                return Err(Unexpected::new("one answer of a read", found));
-            }
-            further.insert(field.to_owned(), value);
+            let found = format!(
+                "one in \"value\" and one in {field:?}; use --field output={field} or --field ignore={field}"
+            );
+            return Err(Unexpected::new("one answer of a read", found));
         }
         let process = match op.process {
             Process::Client(number) => Cell::Integer(number.into()),
             Process::Nemesis => Cell::Text("nemesis"),
         };
-        let own = [process, Cell::Text(op.type_.name()), Cell::Text(op.f)];
-        let own = own
-            .into_iter()
-            .chain([&key, &answer, &error, &node].map(Cell::of));
-        let cells: Vec<_> = own
-            .enumerate()
-            .chain(mapper.layout.flatten(&further)?)
-            .collect();
+        let own = [process, Cell::Text(op.type_.name()), Cell::Text(op.f)].into_iter();
+        let own = own.chain(values.iter().map(Cell::of)).enumerate();
+        let cells: Vec<_> = own.chain(mapper.layout.flatten(&further)?).collect();
         mapper.push(&mut result, &cells, None)?;
         result.set_time(row, op.time);
         result.set_index(row, history.index(row));

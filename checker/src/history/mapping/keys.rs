@@ -8,8 +8,11 @@ use std::collections::BTreeSet;
 use hashbrown::HashMap;
 use serde_json::Value;
 
-use super::layout::{Cells, Layout};
+use super::cell::Cells;
+use super::frequencies::most_frequent;
+use super::layout::Layout;
 use super::names::Role;
+use super::statements::Field;
 use crate::history::{History, ValueId};
 
 impl Layout {
@@ -27,21 +30,16 @@ impl Layout {
         if self.key_parts.is_empty() {
             return;
         }
-        let mut lists: Vec<(ValueId, Parts)> = Vec::new();
-        let mut keys: HashMap<ValueId, ValueId> = HashMap::new();
-        for &id in history.key_column().iter().filter(|it| !it.is_null()) {
-            if keys.insert(id, id).is_none() {
-                lists.push((id, parts(&history.values().value(id))));
-            }
-        }
+        let ids = history.key_column().iter().filter(|it| !it.is_null());
+        let lists = most_frequent(ids.copied(), |it| *it).into_iter();
+        let lists: Vec<(ValueId, Parts)> = lists.map(|it| (it.0, parts(history, it.0))).collect();
         // Flags, and the usual names that a draft repeats, may name copies.
-        let mut fields = self.key_parts.iter();
-        let is_composite = fields
-            .any(|it| it.is_from_file && Role::usual(&it.name) != Some(Role::Key))
-            || lists
-                .iter()
-                .any(|(_, parts)| parts.iter().any(|it| it.1 != parts[0].1));
+        let is_part = |it: &Field| it.is_from_file && Role::usual(&it.name) != Some(Role::Key);
+        let differ = |parts: &Parts| parts.iter().any(|it| it.1 != parts[0].1);
+        let is_composite =
+            self.key_parts.iter().any(is_part) || lists.iter().any(|it| differ(&it.1));
         let positions = positions(self.key_parts.len(), lists.iter().map(|it| &it.1));
+        let mut keys = HashMap::new();
         for (id, parts) in lists {
             let mut key = Vec::new();
             for (field, part) in parts {
@@ -66,7 +64,8 @@ impl Layout {
 /// The values that a record has, each with the number of its field among those for the key.
 type Parts = Vec<(usize, Value)>;
 
-fn parts(list: &Value) -> Parts {
+fn parts(history: &History, list: ValueId) -> Parts {
+    let list = history.values().value(list);
     let items = list.as_array().into_iter().flatten().cloned().enumerate();
     items.filter(|it| !it.1.is_null()).collect()
 }

@@ -1,57 +1,54 @@
 //! Which field of a file has which role.
 
+use std::collections::BTreeSet;
+
 use hashbrown::HashMap;
 use serde_json::{Map, Value};
 use smallvec::SmallVec;
 
-use super::cell::Cell;
+use super::Result;
+use super::cell::{Cell, Cells};
 use super::names::{ROLES, Role, Word, is_one_of};
-use super::statements::{Field, Mapping, Meaning, Mode, is_about};
+use super::statements::{Entry, Field, Mapping, Meaning, Mode, is_about};
 use crate::history::ambiguity::ADVICE;
 use crate::history::columns::FIELDS_MAX;
-use crate::history::{Type, Unexpected, clock};
+use crate::history::{Type, Unexpected};
 
-/// An unknown object with more fields is one value.
-pub(super) const PARTS_MAX: usize = 16;
+type Object = Map<String, Value>;
 
 impl Mapping {
     /// Replaces an object that is no operation by its only list of objects, and returns the name of that list
     /// and the fields beside it. The operations inherit the client and the key of the object.
-    pub(in crate::history) fn unwrap_list(
-        &self,
-        value: &mut Value,
-    ) -> Option<(String, Map<String, Value>)> {
+    pub(in crate::history) fn unwrap_list(&self, value: &mut Value) -> Option<(String, Object)> {
         let object = value.as_object_mut()?;
-        let role = |name: &str| self.role(name).or(Role::usual(name));
+        let role = |name: &str| self.likely_role(name);
         // One of several clients may have done nothing.
         let is_idle = !self.files.is_empty() && !object.values().any(|it| it[0].is_object());
         let mut lists = object.iter().filter(|it| {
             it.1[0].is_object() || (is_idle && it.1.as_array().is_some_and(Vec::is_empty))
         });
         let (name, list) = lists.next().filter(|_| lists.next().is_none())?;
-        let has = |object: &Map<String, Value>, roles: &[Role]| {
-            object
-                .keys()
-                .filter_map(|it| role(it))
-                .any(|it| roles.contains(&it))
-        };
-        let is_operation = has(object, &[Role::F, Role::Type, Role::Start]);
-        if is_operation && (object.contains_key("f") || !has(list[0].as_object()?, &[Role::Start]))
-        {
+        let has = |object: &Object, wanted| object.keys().any(|it| role(it) == Some(wanted));
+        let is_operation = [Role::F, Role::Type, Role::Start]
+            .iter()
+            .any(|it| has(object, *it));
+        if is_operation && (object.contains_key("f") || !has(list[0].as_object()?, Role::Start)) {
             return None;
         }
         let name = name.clone();
         let mut list = object.remove(&name)?;
         object.retain(|name, _| role(name) != Some(Role::Ignore));
-        let (inherited, others): (Map<_, _>, Map<_, _>) = std::mem::take(object)
-            .into_iter()
-            .partition(|it| matches!(role(&it.0), Some(Role::Process | Role::Key)));
-        for (field, shared) in &inherited {
+        let mut others = Map::new();
+        for (field, shared) in std::mem::take(object) {
+            let Some(role @ (Role::Process | Role::Key)) = role(&field) else {
+                others.insert(field, shared);
+                continue;
+            };
             let records = list
                 .as_array_mut()?
                 .iter_mut()
                 .filter_map(Value::as_object_mut);
-            for record in records.filter(|it| !has(it, role(field).as_slice())) {
+            for record in records.filter(|it| !has(it, role)) {
                 record.insert(field.clone(), shared.clone());
             }
         }
@@ -60,7 +57,7 @@ impl Mapping {
     }
 
     /// False if the first record of a file is an op as Ordeal and Jepsen write it, or is nothing known.
-    pub(in crate::history) fn is_needed(&self, first: &Map<String, Value>) -> bool {
+    pub(in crate::history) fn is_needed(&self, first: &Object) -> bool {
         let type_ = first.get("type").and_then(Value::as_str);
         let is_foreign = |name: &String| match Role::usual(name) {
             Some(role @ (Role::Process | Role::Type | Role::F)) => !first.contains_key(role.name()),
@@ -75,22 +72,24 @@ impl Mapping {
     }
 }
 
-/// The cells of a record, each with the number of its field.
-pub(in crate::history) type Cells<'a> = [(usize, Cell<'a>)];
-
-/// The cells of a record by their roles.
+/// The cells of a record, also by their roles.
 pub(super) struct Record<'a> {
-    cells: [&'a Cell<'a>; ROLES.len()],
+    pub(super) cells: &'a Cells<'a>,
+    /// The number of its client.
+    pub(super) process: Option<u32>,
+    by_role: [&'a Cell<'a>; ROLES.len()],
     /// The cells that tell the outcome.
     pub(super) signals: SmallVec<[&'a (usize, Cell<'a>); 4]>,
 }
 
-impl Record<'_> {
+impl<'a> Record<'a> {
+    /// [`Layout::fill`] gives the cells their roles.
     #[inline]
-    pub(super) fn empty() -> Self {
-        static NULL: Cell = Cell::Null;
+    pub(super) fn new(cells: &'a Cells<'a>) -> Self {
         Record {
-            cells: [&NULL; ROLES.len()],
+            cells,
+            process: None,
+            by_role: [&Cell::Null; ROLES.len()],
             signals: SmallVec::new(),
         }
     }
@@ -101,10 +100,12 @@ impl<'a> std::ops::Index<Role> for Record<'a> {
 
     #[inline]
     fn index(&self, role: Role) -> &Cell<'a> {
-        self.cells[role as usize]
+        self.by_role[role as usize]
     }
 }
 
+// The flags are independent.
+#[allow(clippy::struct_excessive_bools)]
 #[derive(Clone, Default)]
 pub(super) struct Layout {
     pub(super) mapping: Mapping,
@@ -116,16 +117,16 @@ pub(super) struct Layout {
     firsts: [Option<usize>; ROLES.len()],
     /// The fields that the user has named as the key, if there are several.
     pub(super) key_parts: Vec<Field>,
-    /// The number of fields for which the mapping has placeholders or wrappers.
-    placeholders: usize,
-    /// The number of [`Mapping::variants`].
-    pub(super) variants: usize,
-    /// The fields of which the mapping names a part.
-    pub(super) outer: Vec<usize>,
+    /// True if the mapping has parts, placeholders, wrappers or scopes.
+    pub(super) rewrites: bool,
+    /// True if the mapping has [variants](Mapping::variants).
+    pub(super) has_variants: bool,
+    /// The fields of which the mapping names a part, and whether they are URLs.
+    pub(super) outer: Vec<(usize, bool)>,
     /// The fields that have had no cell yet, because the mapping has replaced it by others.
     unbound: Vec<usize>,
-    /// The fields that have another meaning in one operation, each with that operation.
-    pub(super) scopes: Vec<(String, String)>,
+    /// The names such as `token of cas` in the mapping.
+    pub(super) scopes: Vec<String>,
     /// The field for `f`, if it is also that for `type`.
     pub(super) phases: Option<usize>,
     /// True if some field has no role.
@@ -139,44 +140,35 @@ pub(super) struct Layout {
 impl Layout {
     pub(super) fn new(mapping: &Mapping) -> Self {
         let keys = mapping.fields.iter().filter(|it| it.role == Role::Key);
+        let keys: Vec<Field> = keys.cloned().collect();
+        let names = mapping.fields.iter().map(|it| it.name.clone());
+        let scopes: Vec<String> = names.filter(|it| it.contains(" of ")).collect();
+        let has_placeholders = mapping.outcomes.iter().any(|(field, entries)| {
+            let mut meanings = entries.iter().map(|it| it.1);
+            meanings.any(|it| it == Meaning::Wrapper || mapping.is_placeholder(field, it))
+        });
         Layout {
-            key_parts: Some(keys.cloned().collect::<Vec<_>>())
-                .filter(|it| it.len() > 1)
-                .unwrap_or_default(),
-            placeholders: mapping
-                .outcomes
-                .iter()
-                .filter(|(field, entries)| {
-                    entries
-                        .iter()
-                        .any(|it| it.1 == Meaning::Wrapper || mapping.is_placeholder(field, it.1))
-                })
-                .count(),
-            variants: mapping.variants().count(),
-            scopes: mapping
-                .fields
-                .iter()
-                .filter_map(|it| it.name.split_once(" of "))
-                .map(|(field, operation)| (field.to_owned(), operation.to_owned()))
-                .collect(),
+            key_parts: if keys.len() > 1 { keys } else { Vec::new() },
+            rewrites: has_placeholders || !scopes.is_empty(),
+            has_variants: mapping.variants().next().is_some(),
+            scopes,
             mapping: mapping.clone(),
             ..Layout::default()
         }
     }
 
-    pub(super) fn number(&mut self, name: &str) -> Result<usize, Unexpected> {
+    pub(super) fn number(&mut self, name: &str) -> Result<usize> {
         if let Some(&number) = self.numbers.get(name) {
             return Ok(number);
-        }
-        if self.names.len() == FIELDS_MAX {
-            return Err(Unexpected::new(
-                format!("at most {FIELDS_MAX} fields in a file"),
-                "more",
-            ));
+        } else if self.names.len() == FIELDS_MAX {
+            let expected = format!("at most {FIELDS_MAX} fields in a file");
+            return Err(Unexpected::new(expected, "more"));
         }
         self.numbers.insert(name.to_owned(), self.names.len());
         if self.mapping.has_part_of(name) {
-            self.outer.push(self.names.len());
+            let is_url = self.mapping.role(&format!("{name}.path")).is_some();
+            self.outer.push((self.names.len(), is_url));
+            self.rewrites = true;
         }
         if self.mapping.has_phases(name) {
             self.phases = Some(self.names.len());
@@ -193,50 +185,23 @@ impl Layout {
     /// The role of a field in telling an outcome.
     #[inline]
     pub(super) fn signal_role(&self, field: usize) -> Option<Role> {
-        if self.phases == Some(field) {
-            Some(Role::Type)
-        } else {
-            self.roles[field]
-        }
+        let of_phase = (self.phases == Some(field)).then_some(Role::Type);
+        of_phase.or(self.roles[field])
     }
 
     /// What the mapping says about a value of a field.
     #[inline]
-    pub(super) fn entry(&self, field: usize, cell: &Cell) -> Option<&(String, Meaning)> {
+    pub(super) fn entry(&self, field: usize, cell: &Cell) -> Option<&Entry> {
         let name = &self.names[field];
-        (!self.mapping.outcomes_of(name).is_empty())
-            .then(|| self.mapping.entry(name, &cell.name()))?
+        self.mapping.outcomes_of(name).first()?;
+        self.mapping.entry(name, &cell.name())
     }
 
-    /// The same in one operation, whose own entry comes first.
+    /// The same in the operation `f`, whose own entry comes first.
     #[inline]
-    pub(super) fn entry_in(
-        &self,
-        operation: &str,
-        field: usize,
-        cell: &Cell,
-    ) -> Option<&(String, Meaning)> {
-        self.mapping
-            .scoped_entry(&self.names[field], operation, cell)
-            .or_else(|| self.entry(field, cell))
-    }
-
-    /// The cells with null for each placeholder, and without wrappers. None if the mapping has none.
-    #[inline]
-    pub(super) fn without_placeholders<'a>(
-        &self,
-        cells: &Cells<'a>,
-    ) -> Option<Vec<(usize, Cell<'a>)>> {
-        let cleared = cells
-            .iter()
-            .map(|(field, cell)| match self.entry(*field, cell) {
-                Some((_, it)) if self.mapping.is_placeholder(&self.names[*field], *it) => {
-                    (*field, Cell::Null)
-                }
-                Some((pattern, Meaning::Wrapper)) => (*field, cell.unwrapped(pattern)),
-                _ => (*field, cell.clone()),
-            });
-        (self.placeholders > 0).then(|| cleared.collect())
+    pub(super) fn entry_in(&self, f: &str, field: usize, cell: &Cell) -> Option<&Entry> {
+        let own = self.mapping.scoped_entry(&self.names[field], f, cell);
+        own.or_else(|| self.entry(field, cell))
     }
 
     /// Whether the type of an event is that of an invocation. None if it is not known.
@@ -247,114 +212,31 @@ impl Layout {
         }
     }
 
-    /// The name of the first field with a role.
-    pub(super) fn field(&self, role: Role) -> Option<&str> {
-        Some(&self.names[self.firsts[role as usize]?])
-    }
-
-    /// The fields of an object, and those of the objects in it that are not data.
-    pub(super) fn flatten<'a>(
-        &mut self,
-        object: &'a Map<String, Value>,
-    ) -> Result<Vec<(usize, Cell<'a>)>, Unexpected> {
-        if self.names.is_empty() {
-            let names_f = |(name, value): (&String, &Value)| {
-                self.role_of(name, &Cell::of(value)) == Some(Role::F)
-            };
-            self.is_nested = !object.iter().any(names_f) && object.values().any(Value::is_object);
-        }
-        let mut cells = Vec::with_capacity(object.len());
-        for (name, value) in object {
-            let fields = match self.variant(name, value) {
-                Some((variant, fields)) => {
-                    cells.push((self.number(name)?, Cell::Text(variant)));
-                    Some(fields)
-                }
-                None => value.as_object().filter(|it| self.has_parts(name, it)),
-            };
-            let Some(fields) = fields else {
-                cells.push((self.number(name)?, Cell::of(value)));
-                continue;
-            };
-            for (inner, value) in fields {
-                cells.push((self.number(&format!("{name}.{inner}"))?, Cell::of(value)));
-            }
-        }
-        Ok(cells)
-    }
-
-    /// The name and the fields of an operation that is written as `"op": {"Put": {"key": …}}`.
-    #[inline]
-    fn variant<'a>(
-        &self,
-        name: &str,
-        value: &'a Value,
-    ) -> Option<(&'a str, &'a Map<String, Value>)> {
-        let (variant, fields) = value
-            .as_object()
-            .filter(|it| it.len() == 1)?
-            .iter()
-            .next()?;
-        let fields = fields.as_object()?;
-        (self.mapping.role(name).or_else(|| Role::usual(name)) == Some(Role::F))
-            .then_some((variant, fields))
-    }
-
-    /// True if the object in a field has parts of the operation, and false if it is a value.
-    fn has_parts(&self, name: &str, object: &Map<String, Value>) -> bool {
-        let inner_role = |inner: &String| Role::usual(&format!("{name}.{inner}"));
-        let is_main = |inner: &String| is_one_of(inner, "key value ok err error found");
-        let stated = self.mapping.field(name);
-        let usual = Role::usual(name);
-        if stated.is_none_or(|it| it.is_from_file) && self.mapping.has_part_of(name) {
-            return true;
-        }
-        match usual {
-            _ if stated.is_some_and(|it| !it.is_from_file || Some(it.role) != usual) => false,
-            Some(Role::Input | Role::Output | Role::Value) if self.is_nested => true,
-            Some(Role::Input | Role::Output) => {
-                let is_part = |inner| {
-                    inner_role(inner)
-                        .or(self.mapping.role(&format!("{name}.{inner}")))
-                        .is_some()
-                };
-                object.keys().any(is_main) && object.keys().all(is_part)
-            }
-            Some(_) => false,
-            None if clock::seconds_and_nanos(object).is_some() => false,
-            None => object.len() <= PARTS_MAX && self.names.len() < FIELDS_MAX / 2,
-        }
+    /// The name of the first field with a role, or else that of the role.
+    pub(super) fn field(&self, role: Role) -> &str {
+        self.firsts[role as usize].map_or(role.name(), |it| &self.names[it])
     }
 
     pub(super) fn role_of(&self, name: &str, first: &Cell) -> Option<Role> {
-        let sections = self
-            .mapping
-            .outcomes
-            .iter()
-            .filter(|it| is_about(&it.0, name));
-        let has_outcomes = sections
-            .flat_map(|it| &it.1)
-            .any(|it| !matches!(it.1, Meaning::Empty | Meaning::Wrapper));
+        let sections = self.mapping.outcomes.iter();
+        let mut entries = sections
+            .filter(|it| is_about(&it.0, name))
+            .flat_map(|it| &it.1);
+        let has_outcomes = entries.any(|it| !matches!(it.1, Meaning::Empty | Meaning::Wrapper));
+        let is_no_type =
+            !has_outcomes && matches!(first, Cell::Text(it) if Word::parse(it).is_none());
         let has_f = || {
             !self.mapping.has_by_flag(Role::F)
                 && self.names.iter().any(|it| Role::usual(it) == Some(Role::F))
         };
-        let usual = match (Role::usual(name), first) {
+        let usual = match Role::usual(name) {
             // As in `"type": "put"`.
-            (Some(Role::Type), Cell::Text(word))
-                if Word::parse(word).is_none() && !has_outcomes && !has_f() =>
-            {
-                Some(Role::F)
-            }
+            Some(Role::Type) if is_no_type && !has_f() => Some(Role::F),
             // As in `"phase": "warmup"`.
-            (Some(Role::Type), Cell::Text(word))
-                if Word::parse(word).is_none() && is_one_of(name, "phase") && !has_outcomes =>
-            {
-                None
-            }
+            Some(Role::Type) if is_no_type && is_one_of(name, "phase") => None,
             // As in `"timeout": 30`.
-            (Some(Role::Unknown), _) if !first.is_null() && first.boolean().is_none() => None,
-            (role, _) => role,
+            Some(Role::Unknown) if !first.is_null() && first.boolean().is_none() => None,
+            role => role,
         };
         let is_taken = |role: Role| {
             self.mapping.has_by_flag(role) || (self.mapping.has(role) && !role.tells_outcome())
@@ -370,7 +252,7 @@ impl Layout {
 
     /// Gives the new fields of a record their roles.
     #[cold]
-    fn bind(&mut self, cells: &Cells) -> Result<(), Unexpected> {
+    fn bind(&mut self, cells: &Cells) -> Result<()> {
         let known = self.roles.len();
         self.roles.resize(self.names.len(), None);
         self.unbound.extend(known..self.names.len());
@@ -380,17 +262,14 @@ impl Layout {
                 self.roles[*field] = self.role_of(&self.names[*field], cell);
             }
         }
-        let lacks_end = ![Role::End, Role::Duration, Role::Type]
-            .iter()
-            .any(|it| self.roles.contains(&Some(*it)) || self.mapping.has(*it));
+        let has = |role: &Role| self.roles.contains(&Some(*role)) || self.mapping.has(*role);
+        let lacks_end = known == 0 && ![Role::End, Role::Duration, Role::Type].iter().any(has);
         let unstated = |name: &str| {
-            self.names
-                .iter()
-                .position(|it| is_one_of(it, name) && self.mapping.role(it).is_none())
+            let mut names = self.names.iter();
+            names.position(|it| is_one_of(it, name) && self.mapping.role(it).is_none())
         };
         // `ret` is short for the value that was returned, or beside `call` for the time of that.
-        if let (0, true, Some(_), Some(end)) = (known, lacks_end, unstated("call"), unstated("ret"))
-        {
+        if let (true, Some(_), Some(end)) = (lacks_end, unstated("call"), unstated("ret")) {
             self.roles[end] = Some(Role::End);
         }
         let [has_start, has_end, has_duration, has_type] =
@@ -428,13 +307,10 @@ impl Layout {
         Ok(())
     }
 
-    /// Fills an empty record.
+    /// Gives the cells of a new record their roles.
     #[inline]
-    pub(super) fn fill<'a>(
-        &mut self,
-        record: &mut Record<'a>,
-        cells: &'a Cells<'a>,
-    ) -> Result<(), Unexpected> {
+    pub(super) fn fill(&mut self, record: &mut Record) -> Result<()> {
+        let cells = record.cells;
         let is_unbound = |field: &usize| cells.iter().any(|it| it.0 == *field);
         if self.roles.len() < self.names.len() || self.unbound.iter().any(is_unbound) {
             self.bind(cells)?;
@@ -449,7 +325,7 @@ impl Layout {
             } else if self.phases == Some(*field) {
                 record.signals.push(entry);
             }
-            let earlier = std::mem::replace(&mut record.cells[role as usize], cell);
+            let earlier = std::mem::replace(&mut record.by_role[role as usize], cell);
             if !earlier.is_null() && earlier != cell && role != Role::Ignore {
                 let is_part = role == Role::Key && !self.key_parts.is_empty();
                 if !is_part && self.mapping.mode != Mode::Survey {
@@ -462,67 +338,55 @@ impl Layout {
 
     #[cold]
     fn ambiguous(&self, role: Role) -> Unexpected {
-        let names = self.list(|it, _| it == Some(role)).join(" and ");
+        let names = self.list(|it| it == Some(role)).join(" and ");
         let role = role.name();
-        Unexpected::new(
-            format!("one field for {role:?}"),
-            format!("{names}; choose one with --field {role}=NAME, or {ADVICE}"),
-        )
+        let found = format!("{names}; choose one with --field {role}=NAME, or {ADVICE}");
+        Unexpected::new(format!("one field for {role:?}"), found)
     }
 
     /// The error for a record without something that it needs.
     pub(super) fn lacks(&self, what: &str, example: &str) -> Unexpected {
-        let names = self.list(|_, _| true).join(", ");
-        Unexpected::new(
-            what,
-            format!("none in the fields {names}; use --field {example}, or {ADVICE}"),
-        )
+        let names = self.list(|_| true).join(", ");
+        let found = format!("none in the fields {names}; use --field {example}, or {ADVICE}");
+        Unexpected::new(what, found)
     }
 
     /// Fails if a field that was given a meaning does not occur. A mapping file may name fields that only some
     /// histories have, such as errors.
-    pub(super) fn require_stated(&self) -> Result<(), Unexpected> {
-        let is_required = |it: &&Field| {
-            !it.is_from_file
-                || it.role.is_time()
-                || matches!(it.role, Role::Process | Role::F | Role::Key)
-        };
-        let mut required = self.mapping.fields.iter().filter(is_required);
-        match required.find(|it| !self.numbers.contains_key(&it.name)) {
-            Some(Field { name, .. }) => Err(Unexpected::new(
-                format!("the field {name:?}"),
-                format!("only {}", self.list(|_, _| true).join(", ")),
-            )),
-            None => Ok(()),
+    pub(super) fn require_stated(&self) -> Result<()> {
+        for field @ Field { name, role, .. } in &self.mapping.fields {
+            let is_needed = role.is_time() || matches!(role, Role::Process | Role::F | Role::Key);
+            if (is_needed || !field.is_from_file) && !self.numbers.contains_key(name) {
+                let found = format!("only {}", self.list(|_| true).join(", "));
+                return Err(Unexpected::new(format!("the field {name:?}"), found));
+            }
         }
+        Ok(())
     }
 
-    pub(super) fn list(&self, is_wanted: impl Fn(Option<Role>, &str) -> bool) -> Vec<String> {
+    /// The quoted names of the fields with some roles.
+    pub(super) fn list(&self, is_wanted: impl Fn(Option<Role>) -> bool) -> Vec<String> {
         let fields = self.roles.iter().zip(&self.names);
-        fields
-            .filter(|it| is_wanted(*it.0, it.1))
-            .map(|it| format!("{:?}", it.1))
-            .collect()
+        let wanted = fields.filter(|it| is_wanted(*it.0));
+        wanted.map(|it| format!("{:?}", it.1)).collect()
+    }
+
+    /// True if the file has no field that an entry of the mapping is about.
+    pub(super) fn is_missing(&self, entry: &str) -> bool {
+        !self.names.iter().any(|field| is_about(entry, field))
     }
 
     /// Says what was recognised, in the notation of `--field`.
     pub(super) fn note(&self) -> String {
         let fields = self.roles.iter().zip(&self.names);
-        let known: Vec<String> = fields
-            .filter_map(|(role, name)| Some(format!("{}={name}", (*role)?.name())))
-            .collect();
-        let stated = self
-            .mapping
-            .fields
-            .iter()
-            .map(|it| &it.name)
-            .chain(self.mapping.outcomes.iter().map(|it| &it.0));
-        let missing: std::collections::BTreeSet<String> = stated
-            .filter(|it| !self.names.iter().any(|field| is_about(it, field)))
-            .map(|it| format!("{it:?}"))
-            .collect();
-        let missing = match Vec::from_iter(missing).join(", ") {
-            none if none.is_empty() => none,
+        let known = fields.filter_map(|(role, name)| Some(format!("{}={name}", (*role)?.name())));
+        let known = known.collect::<Vec<_>>().join(", ");
+        let stated = self.mapping.fields.iter().map(|it| &it.name);
+        let stated = stated.chain(self.mapping.outcomes.iter().map(|it| &it.0));
+        let missing = stated.filter(|it| self.is_missing(it));
+        let missing: BTreeSet<String> = missing.map(|it| format!("{it:?}")).collect();
+        let missing = match &*Vec::from_iter(missing).join(", ") {
+            "" => String::new(),
             names => format!("; only in the mapping: {names}"),
         };
         let record = if self.has_rows {
@@ -530,10 +394,7 @@ impl Layout {
         } else {
             "an invocation or a completion"
         };
-        format!(
-            "each record was read as {record}, with {}{missing}",
-            known.join(", ")
-        )
+        format!("each record was read as {record}, with {known}{missing}")
     }
 }
 

@@ -82,9 +82,13 @@ pub(super) const ROLES: [(Role, &str, &str); 26] = [
 
 /// The letters of a word in lower case, without separators.
 fn letters(word: &str) -> impl Iterator<Item = u8> {
-    word.bytes()
-        .filter(|it| !b"-_ :()".contains(it))
-        .map(|it| it.to_ascii_lowercase())
+    let letters = word.bytes().filter(|it| !b"-_ :()".contains(it));
+    letters.map(|it| it.to_ascii_lowercase())
+}
+
+/// The first letters of a word, which are enough to tell whether it is a usual one.
+fn spelling(word: &str) -> SmallVec<[u8; 32]> {
+    letters(word).take(32).collect()
 }
 
 /// True if a word is in a list, whatever its letter case and separators.
@@ -96,6 +100,11 @@ pub(crate) fn is_one_of(word: &str, list: &str) -> bool {
 impl Role {
     pub(super) fn name(self) -> &'static str {
         ROLES[self as usize].1
+    }
+
+    /// The reverse of [`Role::name`].
+    pub(super) fn named(name: &str) -> Option<Role> {
+        ROLES.iter().find(|it| it.1 == name).map(|it| it.0)
     }
 
     pub(super) fn is_time(self) -> bool {
@@ -117,32 +126,28 @@ impl Role {
         if let Some((outer, inner)) = name.split_once('.') {
             return Role::plain(outer)?.inner(Role::plain(inner)?);
         }
-        Role::plain(name)
-            .filter(|it| !matches!(it, Role::Time | Role::Ignore))
-            .or_else(|| {
-                let is_filler = |word: &&str| {
-                    is_one_of(word, "time timestamp ts t at unix")
-                        || clock::unit_of_name(word).is_some()
-                };
-                let rest: String = clock::words(name).filter(|it| !is_filler(it)).collect();
-                match Role::plain(rest.to_lowercase().trim_end_matches("time"))? {
-                    role @ (Role::Start | Role::End | Role::Duration) => Some(role),
-                    _ => None,
-                }
-            })
+        let of_time = || {
+            let is_filler = |word: &&str| {
+                is_one_of(word, "time timestamp ts t at unix")
+                    || clock::unit_of_name(word).is_some()
+            };
+            let rest: String = clock::words(name).filter(|it| !is_filler(it)).collect();
+            Role::plain(rest.to_lowercase().trim_end_matches("time")).filter(|it| it.is_time())
+        };
+        Role::plain(name).or_else(of_time)
     }
 
+    /// The roles that need a mapping have no usual names, not even their own.
     fn plain(name: &str) -> Option<Role> {
         static BY_NAME: LazyLock<HashMap<&[u8], Role>> = LazyLock::new(|| {
             let names = ROLES.iter().flat_map(|&(role, own, others)| {
                 let names = others.split_ascii_whitespace().chain([own]);
                 names.map(move |name| (name.as_bytes(), role))
             });
-            names
-                .filter(|it| !matches!(it.1, Role::Outcome | Role::Version))
-                .collect()
+            let stated = [Role::Outcome, Role::Version, Role::Time, Role::Ignore];
+            names.filter(|it| !stated.contains(&it.1)).collect()
         });
-        BY_NAME.get(&*letters(name).collect::<Vec<u8>>()).copied()
+        BY_NAME.get(&*spelling(name)).copied()
     }
 
     /// The role of a field within an object that has this role.
@@ -180,43 +185,26 @@ pub(super) enum Word {
 
 impl Word {
     pub(super) fn parse(word: &str) -> Option<Word> {
-        const WORDS: [(Word, &str); 8] = [
-            (
-                Word::Is(Type::Invoke),
-                "invoke call start begin invocation inv request callevent",
-            ),
-            (
-                Word::Return,
-                "return end ret response complete completion finish returnevent",
-            ),
-            (
-                Word::Is(Type::Ok),
-                "ok success succeeded done completed committed <nil>",
-            ),
-            (Word::Is(Type::Fail), "fail failed failure aborted rejected"),
-            (
-                Word::Is(Type::Info),
-                "info unknown timeout timedout pending indeterminate deadlineexceeded contextdeadlineexceeded",
-            ),
-            (Word::Error, "error err"),
-            (
-                Word::Absent,
-                "notfound keynotfound errnokey errnotfound empty",
-            ),
-            (Word::Mismatch, "mismatch"),
-        ];
-        static BY_NAME: LazyLock<HashMap<&[u8], Word>> = LazyLock::new(|| {
-            let lists = WORDS.iter();
-            lists
-                .flat_map(|&(word, names)| names.split(' ').map(move |it| (it.as_bytes(), word)))
-                .collect()
-        });
-        /// No word in the lists is as long.
-        const LENGTH_MAX: usize = 24;
-        let own = Type::from_name(word.as_bytes()).map(Word::Is);
-        own.or_else(|| {
-            let letters: SmallVec<[u8; LENGTH_MAX]> = letters(word).take(LENGTH_MAX).collect();
-            BY_NAME.get(&*letters).copied()
+        if let Some(type_) = Type::from_name(word.as_bytes()) {
+            return Some(Word::Is(type_));
+        }
+        Some(match str::from_utf8(&spelling(word)).ok()? {
+            "invoke" | "call" | "start" | "begin" | "invocation" | "inv" | "request"
+            | "callevent" => Word::Is(Type::Invoke),
+            "return" | "end" | "ret" | "response" | "complete" | "completion" | "finish"
+            | "returnevent" => Word::Return,
+            "ok" | "success" | "succeeded" | "done" | "completed" | "committed" | "<nil>" => {
+                Word::Is(Type::Ok)
+            }
+            "fail" | "failed" | "failure" | "aborted" | "rejected" => Word::Is(Type::Fail),
+            "info" | "unknown" | "timeout" | "timedout" | "pending" | "indeterminate" => {
+                Word::Is(Type::Info)
+            }
+            "deadlineexceeded" | "contextdeadlineexceeded" => Word::Is(Type::Info),
+            "error" | "err" => Word::Error,
+            "notfound" | "keynotfound" | "errnokey" | "errnotfound" | "empty" => Word::Absent,
+            "mismatch" => Word::Mismatch,
+            _ => return None,
         })
     }
 
@@ -258,10 +246,8 @@ fn is_interrupted(message: &str) -> bool {
         let mut parts = message.as_bytes().windows(phrase.len());
         parts.any(|it| it.eq_ignore_ascii_case(phrase.as_bytes()))
     };
-    ["timeout", "timed out", "deadline", "connection re"]
-        .iter()
-        .any(has)
-        && !clock::has_word(message, "no not")
+    let phrases = ["timeout", "timed out", "deadline", "connection re"];
+    phrases.iter().any(has) && !clock::has_word(message, "no not")
 }
 
 /// True for a usual error of a transport or of a consensus library, after which a request may still take effect. What wraps it
@@ -312,19 +298,14 @@ impl Kind {
     }
 
     pub(crate) fn of(f: &str) -> Kind {
-        const KINDS: [(Kind, &str); 5] = [
-            (
-                Kind::Read,
-                "read r get load dequeue deq pop extract drain poll generate peek",
-            ),
-            (Kind::Cas, "cas compareandswap compareandset"),
-            (Kind::Lock, "acquire lock trylock tryacquire release unlock"),
-            (Kind::Delete, "delete del"),
-            (Kind::Exchange, "swap getandappend addandget contains send"),
-        ];
-        KINDS
-            .iter()
-            .find(|it| is_one_of(f, it.1))
-            .map_or(Kind::Other, |it| it.0)
+        match str::from_utf8(&spelling(f)).unwrap_or_default() {
+            "read" | "r" | "get" | "load" | "dequeue" | "deq" | "pop" | "extract" | "drain"
+            | "poll" | "generate" | "peek" => Kind::Read,
+            "cas" | "compareandswap" | "compareandset" => Kind::Cas,
+            "acquire" | "lock" | "trylock" | "tryacquire" | "release" | "unlock" => Kind::Lock,
+            "delete" | "del" => Kind::Delete,
+            "swap" | "getandappend" | "addandget" | "contains" | "send" => Kind::Exchange,
+            _ => Kind::Other,
+        }
     }
 }

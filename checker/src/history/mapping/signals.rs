@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::cell::Cell;
 use super::layout::Layout;
 use super::names::{Kind, Role, Word, is_one_of};
-use super::statements::Meaning;
+use super::statements::{Entry, Meaning};
 use crate::history::Type;
 use crate::history::ambiguity::Outcomes;
 
@@ -33,12 +33,7 @@ pub(super) struct Signal<'a> {
 
 impl<'a> Signal<'a> {
     /// None for a value that says nothing, such as the type `return`.
-    pub(super) fn new(
-        layout: &Layout,
-        operation: &str,
-        field: usize,
-        value: &'a Value,
-    ) -> Option<Self> {
+    pub(super) fn new(layout: &Layout, f: &str, field: usize, value: &'a Value) -> Option<Self> {
         let role = layout.signal_role(field)?;
         let cell = Cell::of(value);
         let mut usual = usual(role, &cell);
@@ -48,21 +43,18 @@ impl<'a> Signal<'a> {
         // For a write, `found` may be the reason for a refusal.
         if role == Role::Status
             && value.as_str().is_some_and(|it| is_one_of(it, "found"))
-            && Kind::of(layout.mapping.renamed(operation)) == Kind::Read
+            && Kind::of(layout.mapping.renamed(f)) == Kind::Read
         {
             usual = Some((Outcomes::OK, Source::Usual));
         }
-        let stated = layout.entry_in(operation, field, &cell);
+        let stated = layout.entry_in(f, field, &cell);
+        // `*` stands for the values that have no meaning yet. It must not make a timeout certain.
+        let yields = |(text, meaning): &Entry, usual: Outcomes| {
+            let is_certain = *meaning != Meaning::Outcome(Outcomes::UNKNOWN);
+            text == "*" && (usual.is_single() || (is_certain && is_interruption(&cell)))
+        };
         let (outcomes, source) = match (stated, usual) {
-            // `*` stands for the values that have no meaning yet. It must not make a timeout certain.
-            (Some((text, meaning)), Some(usual))
-                if text == "*"
-                    && (usual.0.is_single()
-                        || (is_interruption(&cell)
-                            && *meaning != Meaning::Outcome(Outcomes::UNKNOWN))) =>
-            {
-                usual
-            }
+            (Some(entry), Some(usual)) if yields(entry, usual.0) => usual,
             (Some((_, Meaning::Outcome(outcome))), Some((_, Source::Generic))) => {
                 (*outcome, Source::Generic)
             }
@@ -83,6 +75,19 @@ impl<'a> Signal<'a> {
 
     pub(super) fn is_stated(&self) -> bool {
         matches!(self.source, Source::Stated | Source::Pattern)
+    }
+
+    /// The signal with these outcomes, unless the mapping has stated its own.
+    pub(super) fn by_default(self, outcomes: Outcomes) -> Self {
+        let usual = Signal { outcomes, ..self };
+        if self.is_stated() { self } else { usual }
+    }
+
+    /// True for a flag that only counts if the operation was answered.
+    pub(super) fn is_condition(&self, layout: &Layout) -> bool {
+        let is_flag = matches!(self.role, Role::Applied | Role::Found)
+            || (self.role == Role::Ok && layout.is_nested);
+        is_flag && Cell::of(self.value).boolean().is_some()
     }
 
     pub(super) fn is_ok(&self) -> bool {
@@ -137,12 +142,7 @@ impl<'a> Signal<'a> {
         }
         // A code may mean a failure only if the operation is not in doubt.
         if self.role == Role::Unknown && detail.is_stated() {
-            let outcomes = if self.is_stated() {
-                self.outcomes
-            } else {
-                both.outcomes
-            };
-            return Signal { outcomes, ..self };
+            return self.by_default(both.outcomes);
         }
         if detail.is_stated() {
             let is_too_broad = detail.source == Source::Pattern && is_refusal(self);
@@ -154,11 +154,8 @@ impl<'a> Signal<'a> {
             let is_unexplained = Outcomes::NOT_OK.is_within(detail.outcomes);
             let adds_doubt =
                 self.outcomes != Outcomes::UNKNOWN && is_interruption(&Cell::of(detail.value));
-            return if adds_doubt || (is_failure && is_unexplained && !self.is_stated()) {
-                both
-            } else {
-                self
-            };
+            let is_open = adds_doubt || (is_failure && is_unexplained && !self.is_stated());
+            return if is_open { both } else { self };
         }
         if is_failure && (is_refusal(detail) || detail.role == Role::Unknown) {
             detail
@@ -178,11 +175,8 @@ pub(super) fn usual(role: Role, cell: &Cell) -> Option<(Outcomes, Source)> {
         (Role::Ok | Role::Applied | Role::Found, _, Some(true))
         | (Role::Status, Cell::Boolean(true), _)
         | (Role::Unknown, _, Some(false))
-        | (
-            Role::Error,
-            Cell::Boolean(false) | Cell::Integer(0) | Cell::Text("" | "-" | "none"),
-            _,
-        ) => Outcomes::OK,
+        | (Role::Error, Cell::Text("-" | "none"), _) => Outcomes::OK,
+        (Role::Error, ..) if cell.is_zero() => Outcomes::OK,
         (_, Cell::Text(""), _) | (Role::Type, _, Some(_)) => return None,
         (Role::Ok, _, Some(false)) | (Role::Status, Cell::Boolean(false), _) => {
             return Some((Outcomes::NOT_OK, Source::Generic));

@@ -2,6 +2,7 @@
 
 use hashbrown::HashMap;
 
+use super::Result;
 use super::cell::Cell;
 use super::layout::Layout;
 use super::names::Role;
@@ -21,7 +22,7 @@ pub(super) fn has_end(start: &Cell, end: &Cell) -> bool {
 }
 
 /// None if the operation has not ended.
-pub(super) fn duration(cell: &Cell) -> Result<Option<Stamp>, Unexpected> {
+pub(super) fn duration(cell: &Cell) -> Result<Option<Stamp>> {
     if !has_end(&Cell::Integer(0), cell) {
         return Ok(None);
     }
@@ -35,128 +36,95 @@ pub(super) fn duration(cell: &Cell) -> Result<Option<Stamp>, Unexpected> {
     }
 }
 
-/// Moves the two ops of each operation apart. Both have its start, or both its end.
-pub(super) fn add_durations(
-    history: &mut History,
-    durations: &[Option<Stamp>],
-    layout: &Layout,
-    scale: Scale,
-) -> Result<(), Unexpected> {
-    let field = layout.field(Role::Duration).unwrap_or_default();
-    let anchor = if layout.field(Role::Start).is_some() {
-        Role::Start
-    } else {
-        Role::End
-    };
-    let lacks_unit = |role: Role| {
-        let name = layout.field(role).unwrap_or_default();
-        let found = format!(
-            "none; use --field {}_ms={name} with ns, us, ms or s, or that meaning in a mapping",
-            role.name()
-        );
-        Unexpected::new(format!("the unit of the field {name:?}"), found)
-    };
-    let too_long = || {
-        Unexpected::new(
-            "durations of at most 100 years",
-            format!("more in {field:?}"),
-        )
-    };
-    let unit = layout.mapping.unit(field);
-    let nanoseconds = |duration: &Option<Stamp>| {
-        let in_unit = |billionths: i128, unit| {
-            billionths
-                .saturating_mul(unit)
-                .cast_unsigned()
-                .div_ceil(BILLION as u128)
-        };
-        let count = match (*duration, unit, scale.is_known) {
-            (None, ..) if anchor == Role::End => {
-                return Err(layout.lacks("the start of each operation", "start=NAME"));
-            }
-            (None, ..) => 0,
-            (Some(Stamp::Number(number)), Some(unit), true) => in_unit(number, unit),
-            (Some(Stamp::Number(number)), None, false) => in_unit(number, scale.unit),
-            (Some(Stamp::Nanoseconds(count)), _, true) => count.cast_unsigned(),
-            (.., true) => return Err(lacks_unit(Role::Duration)),
-            (.., false) => return Err(lacks_unit(anchor)),
-        };
-        u64::try_from(count).map_err(|_| too_long())
-    };
-    let have_own_units = durations
-        .iter()
-        .any(|it| matches!(it, Some(Stamp::Nanoseconds(_))));
-    let durations = durations
-        .iter()
-        .map(nanoseconds)
-        .collect::<Result<Vec<u64>, _>>()?;
-    if layout.field(Role::Process).is_some()
-        && let Some(role) = evident_anchor(history, &durations).filter(|it| *it != anchor)
-    {
-        let (name, role) = (layout.field(anchor).unwrap_or_default(), role.name());
-        history.doubt_order(format!(
-            "the operations of each client only follow each other if the field {name:?} is their {role}: \
-             use --field {role}={name}, or that meaning in a mapping"
-        ));
-    }
-    let tick_max = if have_own_units {
-        Some(i128::MAX)
-    } else {
-        unit
-    };
-    doubt_rounding(history, &durations, tick_max.unwrap_or(0));
-    let longest = durations.iter().copied().max().unwrap_or(0);
-    let mut last = HashMap::new();
-    for (row, duration) in (0..).step_by(2).zip(durations) {
-        let time = history.time_column()[row];
-        let shift = if anchor == Role::Start {
-            duration
+impl Layout {
+    /// Moves the two ops of each operation apart. Both have its start, or both its end.
+    pub(super) fn add_durations(
+        &self,
+        history: &mut History,
+        stamps: &[Option<Stamp>],
+        scale: Scale,
+    ) -> Result<()> {
+        let anchor = if self.has(Role::Start) {
+            Role::Start
         } else {
-            longest
+            Role::End
         };
-        let end = time.checked_add(shift).ok_or_else(too_long)?;
-        history.set_time(row, end - duration);
-        history.set_time(row + 1, end);
-        let has_clients = layout.field(Role::Process).is_some();
-        if duration > 0
-            && last.insert(history.process_column()[row], time) == Some(time)
-            && has_clients
+        let (field, name) = (self.field(Role::Duration), self.field(anchor));
+        let (unit, has_clients) = (self.mapping.unit(field), self.has(Role::Process));
+        let lacks_unit = |role: Role| {
+            let (name, role) = (self.field(role), role.name());
+            let found = format!(
+                "none; use --field {role}_ms={name} with ns, us, ms or s, or that meaning in a mapping"
+            );
+            Unexpected::new(format!("the unit of the field {name:?}"), found)
+        };
+        let more = format!("more in {field:?}");
+        let too_long = || Unexpected::new("durations of at most 100 years", &more);
+        let in_unit = |billionths: i128, unit| {
+            let count = billionths.saturating_mul(unit).cast_unsigned();
+            count.div_ceil(BILLION as u128)
+        };
+        let nanoseconds = |stamp: &Option<Stamp>| {
+            let count = match (*stamp, unit, scale.is_known) {
+                (None, ..) if anchor == Role::Start => 0,
+                (None, ..) => return Err(self.lacks("the start of each operation", "start=NAME")),
+                (Some(Stamp::Number(number)), Some(unit), true) => in_unit(number, unit),
+                (Some(Stamp::Number(number)), None, false) => in_unit(number, scale.unit),
+                (Some(Stamp::Nanoseconds(count)), _, true) => count.cast_unsigned(),
+                (.., true) => return Err(lacks_unit(Role::Duration)),
+                (.., false) => return Err(lacks_unit(anchor)),
+            };
+            u64::try_from(count).map_err(|_| too_long())
+        };
+        let durations: Vec<u64> = stamps.iter().map(nanoseconds).collect::<Result<_>>()?;
+        if has_clients
+            && let Some(role) = evident_anchor(history, &durations).filter(|it| *it != anchor)
         {
             history.doubt_order(format!(
-                "the field {:?} is too coarse for the durations in {field:?}: two operations of a client have the same time",
-                layout.field(anchor).unwrap_or_default()
+                "the operations of each client only follow each other if the field {name:?} is their {0}: \
+                 use --field {0}={name}, or that meaning in a mapping",
+                role.name()
             ));
         }
+        let has_unit = |stamp: &Option<Stamp>| matches!(stamp, Some(Stamp::Nanoseconds(_)));
+        let tick_max = stamps.iter().any(has_unit).then_some(i128::MAX).or(unit);
+        leave_rounding_open(history, &durations, tick_max.unwrap_or(0));
+        let longest = durations.iter().copied().max().unwrap_or(0);
+        let mut last = HashMap::new();
+        for (row, duration) in (0..).step_by(2).zip(durations) {
+            let (process, time) = (history.process_column()[row], history.time_column()[row]);
+            let shift = if anchor == Role::Start {
+                duration
+            } else {
+                longest
+            };
+            let end = time.checked_add(shift).ok_or_else(too_long)?;
+            history.set_time(row, end - duration);
+            history.set_time(row + 1, end);
+            if has_clients && duration > 0 && last.insert(process, time) == Some(time) {
+                history.doubt_order(format!(
+                    "the field {name:?} is too coarse for the durations in {field:?}: two operations of a client have the same time"
+                ));
+            }
+        }
+        Ok(())
     }
-    Ok(())
 }
 
-/// Notes that the durations may have been rounded, to at most `tick_max_ns`, and that the times may be coarser still.
-fn doubt_rounding(history: &mut History, durations: &[u64], tick_max_ns: i128) {
+/// The durations may have been rounded, to at most `tick_max_ns`, and the times may be coarser still.
+fn leave_rounding_open(history: &mut History, durations: &[u64], tick_max_ns: i128) {
     const TICKS_NS: [u64; 3] = [1_000_000_000, 1_000_000, 1_000];
     let divides_durations = |tick: &u64| durations.iter().all(|it| it.is_multiple_of(*tick));
     let times = history.time_column();
-    let divides_times = |tick: &u64| {
-        times
-            .iter()
-            .all(|it| it.abs_diff(times[0]).is_multiple_of(*tick))
-    };
-    let of_times = TICKS_NS
-        .into_iter()
-        .find(divides_times)
-        .filter(|tick| !divides_durations(tick));
-    let of_durations = TICKS_NS
-        .into_iter()
-        .filter(|tick| i128::from(*tick) <= tick_max_ns)
-        .find(divides_durations);
-    for doubt in [
-        of_times.map(Subject::Times),
-        of_durations.map(Subject::Durations),
-    ]
-    .into_iter()
-    .flatten()
-    {
-        history.leave_open(doubt);
+    let offsets = times.iter().map(|it| it.abs_diff(times[0]));
+    let divides_times = |tick: &u64| offsets.clone().all(|it| it.is_multiple_of(*tick));
+    let of_times = TICKS_NS.into_iter().find(divides_times);
+    if let Some(tick) = of_times.filter(|tick| !divides_durations(tick)) {
+        history.leave_open(Subject::Times(tick));
+    }
+    let fits = |tick: &u64| i128::from(*tick) <= tick_max_ns && divides_durations(tick);
+    if let Some(tick) = TICKS_NS.into_iter().find(fits) {
+        history.leave_open(Subject::Durations(tick));
     }
 }
 
@@ -183,11 +151,9 @@ fn evident_anchor(history: &History, durations: &[u64]) -> Option<Role> {
 
 /// The processes, starts and ends of the operations that succeeded.
 fn spans(history: &History) -> impl Iterator<Item = (u32, u64, u64)> {
-    let times = history.time_column();
-    let rows = (1..history.len())
-        .step_by(2)
-        .filter(|&row| history.row(row).type_ == Type::Ok);
-    rows.map(|row| (history.process_column()[row], times[row - 1], times[row]))
+    let (times, processes) = (history.time_column(), history.process_column());
+    let rows = history.rows_of(Type::Ok);
+    rows.map(|row| (processes[row], times[row - 1], times[row]))
 }
 
 /// True if the first end is very long after the last start.

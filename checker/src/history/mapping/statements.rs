@@ -1,10 +1,9 @@
 //! What the user says about a file: by flags, or in a mapping file.
 
 use std::fmt;
-use std::marker::PhantomData;
 use std::str::FromStr;
 
-use serde::de::{self, Deserialize, Deserializer, MapAccess, Visitor};
+use serde::de::{Deserialize, Deserializer, Error, MapAccess, Visitor};
 use serde_json::Value;
 
 use super::cell::{Cell, last_match};
@@ -46,8 +45,8 @@ const ENTRIES_MAX: usize = 1 << 10;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Mapping {
     pub(super) fields: Vec<Field>,
-    /// By field: values or patterns, with their meanings.
-    pub(super) outcomes: Vec<(String, Vec<(String, Meaning)>)>,
+    /// By field.
+    pub(super) outcomes: Vec<(String, Vec<Entry>)>,
     pub(in crate::history) renames: Vec<(String, String)>,
     /// The operations that are a [`PUT_IF_ABSENT`]. They are also renamed to `cas`.
     pub(super) insertions: Vec<String>,
@@ -78,6 +77,9 @@ pub(super) struct Field {
     pub(super) is_from_file: bool,
 }
 
+/// A value or a pattern, with its meaning.
+pub(super) type Entry = (String, Meaning);
+
 /// What a value of a field stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Meaning {
@@ -107,21 +109,16 @@ impl Mapping {
     /// # Errors
     /// If there is no such meaning, or the field has another one.
     pub fn set_field(&mut self, meaning: &str, field: &str) -> Result<(), String> {
-        let role = parse_role(meaning)?;
-        self.fields
-            .retain(|it| !(it.name == field && (it.is_from_file || it.role == role)));
-        if let Some(other) = self.role(field) {
+        let mut new: Field = meaning.parse()?;
+        (new.name, new.is_from_file) = (field.to_owned(), false);
+        let is_replaced = |it: &Field| it.name == field && (it.is_from_file || it.role == new.role);
+        self.fields.retain(|it| !is_replaced(it));
+        if let Some(other) = self.role(field).map(Role::name) {
             return Err(format!(
-                "the field {field:?} cannot be both {} and {meaning}",
-                other.name()
+                "the field {field:?} cannot be both {other} and {meaning}"
             ));
         }
-        self.fields.push(Field {
-            name: field.to_owned(),
-            role,
-            meaning: meaning.to_owned(),
-            is_from_file: false,
-        });
+        self.fields.push(new);
         Ok(())
     }
 
@@ -130,10 +127,8 @@ impl Mapping {
         for (old, new) in names {
             let is_insertion = new == PUT_IF_ABSENT;
             self.insertions.extend(is_insertion.then(|| old.clone()));
-            self.renames.push((
-                old.clone(),
-                if is_insertion { "cas" } else { new }.to_owned(),
-            ));
+            let new = if is_insertion { "cas" } else { new };
+            self.renames.push((old.clone(), new.to_owned()));
         }
     }
 
@@ -163,17 +158,13 @@ impl Mapping {
 
     /// True if the field with the operation also tells invocations from completions, as in `read_start`.
     pub(super) fn has_phases(&self, field: &str) -> bool {
-        self.role(field) == Some(Role::F)
-            && self
-                .outcomes_of(field)
-                .iter()
-                .any(|it| it.1 == Meaning::Invoke)
+        let mut entries = self.outcomes_of(field).iter();
+        self.role(field) == Some(Role::F) && entries.any(|it| it.1 == Meaning::Invoke)
     }
 
     pub(super) fn has_by_flag(&self, role: Role) -> bool {
-        self.fields
-            .iter()
-            .any(|it| it.role == role && !it.is_from_file)
+        let mut fields = self.fields.iter();
+        fields.any(|it| it.role == role && !it.is_from_file)
     }
 
     pub(super) fn field(&self, name: &str) -> Option<&Field> {
@@ -184,22 +175,25 @@ impl Mapping {
         self.field(field).map(|it| it.role)
     }
 
+    /// The role that is stated for a field, or else that of its name.
+    pub(super) fn likely_role(&self, field: &str) -> Option<Role> {
+        self.role(field).or_else(|| Role::usual(field))
+    }
+
     /// The nanoseconds per unit of a field, if its meaning or its name has a unit.
     pub(super) fn unit(&self, field: &str) -> Option<i128> {
-        let stated = self
-            .field(field)
-            .and_then(|it| clock::unit_of_name(&it.meaning));
-        stated.or(clock::unit_of_name(field))
+        let meaning = self.field(field).map_or("", |it| &it.meaning);
+        clock::unit_of_name(meaning).or(clock::unit_of_name(field))
     }
 
     /// True if a field has a meaning, whether stated or usual.
     pub(in crate::history) fn knows(&self, field: &str) -> bool {
-        self.role(field).or(Role::usual(field)).is_some()
+        self.likely_role(field).is_some()
     }
 
     /// True if a value with this meaning is no value of a field. Nor is an end that is `unknown`, or an expected value that is `absent`.
     pub(super) fn is_placeholder(&self, field: &str, meaning: Meaning) -> bool {
-        let role = || self.role(field).or_else(|| Role::usual(field));
+        let role = || self.likely_role(field);
         match meaning {
             Meaning::Empty => true,
             Meaning::Outcome(Outcomes::UNKNOWN) => role().is_some_and(Role::is_time),
@@ -209,49 +203,63 @@ impl Mapping {
     }
 
     /// What a value of a field means in one operation, if the mapping says that separately.
-    pub(super) fn scoped_entry(
-        &self,
-        field: &str,
-        operation: &str,
-        value: &Cell,
-    ) -> Option<&(String, Meaning)> {
-        let sections = self.outcomes.iter();
-        let own = sections
-            .filter_map(|it| Some((&it.0, it.0.strip_prefix(field)?.strip_prefix(" of ")?)));
+    pub(super) fn scoped_entry(&self, field: &str, f: &str, value: &Cell) -> Option<&Entry> {
+        let sections = self.outcomes.iter().map(|it| &it.0);
+        let own =
+            sections.filter_map(|it| Some((it, it.strip_prefix(field)?.strip_prefix(" of ")?)));
         own.clone().next()?;
-        [operation, base_name(operation), self.renamed(operation)]
+        let entry = |name| self.entry(own.clone().find(|it| it.1 == name)?.0, &value.name());
+        [f, base_name(f), self.renamed(f)]
             .into_iter()
-            .find_map(|name| self.entry(own.clone().find(|it| it.1 == name)?.0, &value.name()))
+            .find_map(entry)
     }
 
     /// True if it names a part of a field, such as `args.0`.
     pub(super) fn has_part_of(&self, field: &str) -> bool {
-        self.fields.iter().any(|it| {
-            it.name
-                .strip_prefix(field)
-                .is_some_and(|rest| rest.starts_with('.'))
-        })
+        self.fields.iter().any(|it| is_part_of(&it.name, field))
     }
 
-    pub(super) fn outcomes_of(&self, field: &str) -> &[(String, Meaning)] {
+    pub(super) fn outcomes_of(&self, field: &str) -> &[Entry] {
         let entries = self.outcomes.iter().find(|it| it.0 == field);
         entries.map_or(&[], |it| &it.1)
     }
 
     /// The entry for a value of a field: its own, or else the longest pattern that matches it.
-    pub(super) fn entry(&self, field: &str, value: &str) -> Option<&(String, Meaning)> {
+    pub(super) fn entry(&self, field: &str, value: &str) -> Option<&Entry> {
         let entries = self.outcomes_of(field);
         // A cell of CSV does not keep the letter case of these.
         let is_keyword = matches!(value, "true" | "false" | "null");
         let is_same =
             |text: &str| text == value || (is_keyword && text.eq_ignore_ascii_case(value));
-        entries.iter().find(|it| is_same(&it.0)).or_else(|| {
-            let patterns = entries
-                .iter()
-                .filter(|it| !matches!(value, "" | "null") && last_match(&it.0, value).is_some());
-            patterns.max_by_key(|it| it.0.len())
-        })
+        let is_match =
+            |it: &&Entry| !matches!(value, "" | "null") && last_match(&it.0, value).is_some();
+        let longest = || entries.iter().filter(is_match).max_by_key(|it| it.0.len());
+        entries.iter().find(|it| is_same(&it.0)).or_else(longest)
     }
+
+    /// Fails for an entry under `outcomes` that can have no effect.
+    fn validate(&self) -> Result<(), String> {
+        for (field, entries) in &self.outcomes {
+            let is_scoped = field.contains(" of ") && self.field(field).is_none();
+            for (text, meaning) in entries {
+                if *meaning == Meaning::Wrapper && !text.contains('*') {
+                    return Err(format!("{text:?} under {field:?} needs a * for the value"));
+                } else if is_scoped && matches!(meaning, Meaning::Wrapper | Meaning::Empty) {
+                    let word = meaning.name();
+                    return Err(format!(
+                        "`{word}` holds in all operations, so it cannot stand under {field:?}"
+                    ));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// True for a name such as `args.0`, if `outer` is `args`.
+pub(super) fn is_part_of(name: &str, outer: &str) -> bool {
+    name.strip_prefix(outer)
+        .is_some_and(|it| it.starts_with('.'))
 }
 
 /// The operation of a [variant](Mapping::variants), as the file names it.
@@ -270,46 +278,31 @@ pub(super) fn is_about(name: &str, field: &str) -> bool {
         .is_some_and(|it| it.is_empty() || it.starts_with(" of "))
 }
 
-fn parse_role(meaning: &str) -> Result<Role, String> {
-    let with_unit = meaning
-        .rsplit_once('_')
-        .filter(|it| clock::unit_of_name(it.1).is_some());
-    let name = with_unit.map_or(meaning, |it| it.0);
-    let role = ROLES.iter().find(|it| it.1 == name).map(|it| it.0);
-    role.filter(|it| with_unit.is_none() || it.is_time())
-        .ok_or_else(|| {
-            format!(
-                "unknown meaning {meaning:?}: must be one of {}",
-                ROLES.map(|it| it.1).join(", ")
-            )
-        })
-}
-
 #[derive(serde::Deserialize)]
 #[serde(
     deny_unknown_fields,
     expecting = "a map with fields, operations and outcomes"
 )]
 struct File {
-    model: Option<Entry<Name>>,
+    model: Option<OrOpen<Name>>,
     initial: Option<Value>,
-    numbers: Option<Entry<Numbers>>,
-    fields: Option<Entries<Entry<Field>>>,
-    operations: Option<Entries<Entry<Name>>>,
-    answers: Option<Entries<Entry<Answers>>>,
-    outcomes: Option<Entries<Entries<Entry<Meaning>>>>,
+    numbers: Option<OrOpen<Numbers>>,
+    fields: Option<Section<OrOpen<Field>>>,
+    operations: Option<Section<OrOpen<Name>>>,
+    answers: Option<Section<OrOpen<Answers>>>,
+    outcomes: Option<Section<Section<OrOpen<Meaning>>>>,
 }
 
 /// None for [`OPEN`].
 #[derive(serde::Deserialize)]
 #[serde(try_from = "String", bound = "T: FromStr<Err = String>")]
-struct Entry<T>(Option<T>);
+struct OrOpen<T>(Option<T>);
 
-impl<T: FromStr<Err = String>> TryFrom<String> for Entry<T> {
+impl<T: FromStr<Err = String>> TryFrom<String> for OrOpen<T> {
     type Error = String;
 
     fn try_from(word: String) -> Result<Self, String> {
-        (word != OPEN).then(|| word.parse()).transpose().map(Entry)
+        (word != OPEN).then(|| word.parse()).transpose().map(OrOpen)
     }
 }
 
@@ -318,9 +311,18 @@ impl FromStr for Field {
     type Err = String;
 
     fn from_str(meaning: &str) -> Result<Self, String> {
+        let role = match meaning.rsplit_once('_') {
+            Some((name, unit)) => {
+                clock::unit_of_name(unit).and(Role::named(name).filter(|it| it.is_time()))
+            }
+            None => Role::named(meaning),
+        };
+        let names = ROLES.map(|it| it.1).join(", ");
         Ok(Field {
             name: String::new(),
-            role: parse_role(meaning)?,
+            role: role.ok_or(format!(
+                "unknown meaning {meaning:?}: must be one of {names}"
+            ))?,
             meaning: meaning.to_owned(),
             is_from_file: true,
         })
@@ -345,9 +347,8 @@ impl FromStr for Numbers {
     type Err = String;
 
     fn from_str(word: &str) -> Result<Self, String> {
-        (word == "text")
-            .then_some(Numbers)
-            .ok_or_else(|| format!("expected text, found {word:?}"))
+        let numbers = (word == "text").then_some(Numbers);
+        numbers.ok_or_else(|| format!("expected text, found {word:?}"))
     }
 }
 
@@ -365,45 +366,38 @@ impl FromStr for Meaning {
 }
 
 /// A map that keeps its order and rejects a repeated key.
-struct Entries<T>(Vec<(String, T)>);
+struct Section<T>(Vec<(String, T)>);
 
-impl<'de, T: Deserialize<'de>> Deserialize<'de> for Entries<T> {
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for Section<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(EntriesVisitor(PhantomData))
+        deserializer.deserialize_map(Section(Vec::new()))
     }
 }
 
-struct EntriesVisitor<T>(PhantomData<T>);
-
-impl<'de, T: Deserialize<'de>> Visitor<'de> for EntriesVisitor<T> {
-    type Value = Entries<T>;
+impl<'de, T: Deserialize<'de>> Visitor<'de> for Section<T> {
+    type Value = Self;
 
     fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str("a map")
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Entries<T>, A::Error> {
-        let mut entries: Vec<(String, T)> = Vec::new();
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
         while let Some(key) = map.next_key::<String>()? {
-            if entries.iter().any(|it| it.0 == key) {
-                return Err(de::Error::custom(format!(
-                    "{key:?} occurs twice; remove one"
-                )));
+            if self.0.iter().any(|it| it.0 == key) {
+                return Err(Error::custom(format!("{key:?} occurs twice; remove one")));
+            } else if self.0.len() == ENTRIES_MAX {
+                let why = format!("more than {ENTRIES_MAX} entries; join similar values with *");
+                return Err(Error::custom(why));
             }
-            if entries.len() == ENTRIES_MAX {
-                return Err(de::Error::custom(format!(
-                    "more than {ENTRIES_MAX} entries; join similar values with *"
-                )));
-            }
-            entries.push((key, map.next_value()?));
+            self.0.push((key, map.next_value()?));
         }
-        Ok(Entries(entries))
+        Ok(self)
     }
 }
 
 impl<'de> Deserialize<'de> for Mapping {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        fn answered<T>(section: Option<Entries<Entry<T>>>) -> impl Iterator<Item = (String, T)> {
+        fn answered<T>(section: Option<Section<OrOpen<T>>>) -> impl Iterator<Item = (String, T)> {
             let entries = section.into_iter().flat_map(|it| it.0);
             entries.filter_map(|(name, entry)| Some((name, entry.0?)))
         }
@@ -411,7 +405,7 @@ impl<'de> Deserialize<'de> for Mapping {
         let fields = answered(file.fields).map(|(name, field)| Field { name, ..field });
         let outcomes = file.outcomes.into_iter().flat_map(|it| it.0);
         let outcomes =
-            outcomes.map(|(field, values)| (field, answered(Some(values)).collect::<Vec<_>>()));
+            outcomes.map(|(field, own)| (field, answered(Some(own)).collect::<Vec<_>>()));
         let renames = answered(file.operations).map(|(old, new)| (old, new.0));
         let mut mapping = Mapping {
             fields: fields.collect(),
@@ -424,27 +418,7 @@ impl<'de> Deserialize<'de> for Mapping {
             },
             ..Mapping::default()
         };
-        let mut entries = mapping
-            .outcomes
-            .iter()
-            .flat_map(|(field, own)| own.iter().map(move |it| (field, it)));
-        if let Some((field, (text, _))) = entries
-            .clone()
-            .find(|(_, it)| it.1 == Meaning::Wrapper && !it.0.contains('*'))
-        {
-            return Err(de::Error::custom(format!(
-                "{text:?} under {field:?} needs a * for the value"
-            )));
-        }
-        let is_scoped = |name: &str| name.contains(" of ") && mapping.field(name).is_none();
-        if let Some((field, (_, meaning))) = entries.find(|(field, it)| {
-            matches!(it.1, Meaning::Wrapper | Meaning::Empty) && is_scoped(field)
-        }) {
-            return Err(de::Error::custom(format!(
-                "`{}` holds in all operations, so it cannot stand under {field:?}",
-                meaning.name()
-            )));
-        }
+        mapping.validate().map_err(Error::custom)?;
         mapping.rename_functions(&renames.collect::<Vec<_>>());
         Ok(mapping)
     }

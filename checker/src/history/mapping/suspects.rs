@@ -8,14 +8,14 @@ use std::cell::LazyCell;
 
 use hashbrown::{HashMap, HashSet};
 
-use super::accesses::is_explained;
-use super::cell::Cell;
+use super::cell::{Cell, truth};
+use super::frequencies::most_frequent;
 use super::names::{Kind, Word};
 use super::odd_answers::without_numbers;
 use super::outcomes::Basis;
 use super::statements::scoped;
 use crate::history::ambiguity::Outcomes;
-use crate::history::{History, Subject, ValueId, clock, name};
+use crate::history::{History, Subject, ValueId, clock};
 
 /// Words in a name that make a field suspect even if the history is too short to show its use.
 const OUTCOME_WORDS: &str = "err error errors errno fail failed failure status state code ok success timeout timed \
@@ -39,42 +39,39 @@ pub(super) struct Completion {
     pub(super) is_refused: bool,
 }
 
-/// The rows of the operations that show how a success is recorded.
+/// The operations that show how a success is recorded.
 struct Proofs {
-    reads: Vec<u32>,
+    reads: Vec<Completion>,
     /// All other operations that are not known to have failed.
-    writes: Vec<u32>,
+    writes: Vec<Completion>,
     /// Those whose values were read, or else the first.
-    seen_writes: Vec<u32>,
+    seen_writes: Vec<Completion>,
 }
 
 impl Proofs {
     fn of(history: &History, completions: &[Completion]) -> Proofs {
-        let answer = |row: u32| history.value_column()[row as usize];
-        let (mut reads, mut writes): (Vec<Completion>, Vec<Completion>) =
-            completions.iter().partition(|it| {
-                let has_steps =
-                    history.row(it.row as usize).f == "txn" && answer(it.row) != it.argument;
-                let only_answers =
-                    it.kind == Kind::Other && it.argument.is_null() && !answer(it.row).is_null();
-                it.kind == Kind::Read || has_steps || only_answers
-            });
-        let written: HashSet<ValueId> = writes
-            .iter()
-            .map(|it| history.written_value(it.kind, it.argument))
-            .collect();
-        reads.retain(|it| !history.values().is_zero(answer(it.row)));
-        if reads.iter().any(|it| written.contains(&answer(it.row))) {
-            reads.retain(|it| written.contains(&answer(it.row)));
+        let answer = |it: &Completion| history.value_column()[it.row as usize];
+        let is_read = |it: &&Completion| {
+            let has_steps = history.row(it.row as usize).f == "txn" && answer(it) != it.argument;
+            let only_answers =
+                it.kind == Kind::Other && it.argument.is_null() && !answer(it).is_null();
+            it.kind == Kind::Read || has_steps || only_answers
+        };
+        let (mut reads, mut writes): (Vec<Completion>, Vec<_>) =
+            completions.iter().partition(is_read);
+        let written = |it: &Completion| history.written_value(it.kind, it.argument);
+        let written: HashSet<ValueId> = writes.iter().map(written).collect();
+        reads.retain(|it| !history.values().is_zero(answer(it)));
+        if reads.iter().any(|it| written.contains(&answer(it))) {
+            reads.retain(|it| written.contains(&answer(it)));
         }
-        let read: HashSet<ValueId> = reads.iter().map(|it| answer(it.row)).collect();
-        writes.retain(|it| matches!(it.basis, Basis::Assumed | Basis::Affirmed));
-        let seen = writes.iter().filter(|it| read.contains(&it.argument));
-        let mut seen_writes: Vec<u32> = seen.map(|it| it.row).collect();
+        let read: HashSet<ValueId> = reads.iter().map(answer).collect();
+        writes.retain(|it| it.basis.is_success());
+        let mut seen_writes = writes.clone();
+        seen_writes.retain(|it| read.contains(&it.argument));
         if seen_writes.is_empty() {
-            seen_writes.extend(writes.first().map(|it| it.row));
+            seen_writes.extend(writes.first());
         }
-        let [reads, writes] = [reads, writes].map(|all| all.iter().map(|it| it.row).collect());
         Proofs {
             reads,
             writes,
@@ -99,8 +96,8 @@ struct Column<'a> {
 }
 
 impl Column<'_> {
-    fn at(&self, row: u32) -> ValueId {
-        self.values[row as usize]
+    fn at(&self, completion: &Completion) -> ValueId {
+        self.values[completion.row as usize]
     }
 
     fn is_blank(&self, value: ValueId) -> bool {
@@ -108,39 +105,23 @@ impl Column<'_> {
     }
 
     fn is_flag(&self, value: ValueId) -> bool {
-        Cell::of(&self.history.values().value(value))
-            .boolean()
-            .is_some()
+        truth(&self.history.text(value)).is_some()
     }
 
     fn usual_outcome(&self, value: ValueId) -> Option<Outcomes> {
-        let word = match value.small_integer() {
-            Some(code) => Word::of(&Cell::Integer(code)),
-            None => Word::of(&Cell::Text(
-                self.history.values().json(value).trim_matches('"'),
-            )),
-        };
-        word?.outcome()
+        let json = self.history.values().json(value);
+        Word::of(&Cell::Text(json.trim_matches('"')))?.outcome()
     }
 
-    /// The values in some rows with their counts, the most frequent first.
-    fn counts(&self, rows: impl IntoIterator<Item = u32>) -> Vec<(ValueId, usize)> {
-        let mut counts: HashMap<ValueId, (usize, u32)> = HashMap::new();
-        for row in rows {
-            counts.entry(self.at(row)).or_insert((0, row)).0 += 1;
-        }
-        let mut counts: Vec<_> = counts.into_iter().collect();
-        counts.sort_unstable_by_key(|(_, (count, first))| (usize::MAX - count, *first));
-        counts
-            .into_iter()
-            .map(|(value, (count, _))| (value, count))
-            .collect()
+    /// The values of some operations with their counts, the most frequent first.
+    fn counts(&self, completions: &[Completion]) -> Vec<(ValueId, usize)> {
+        most_frequent(completions.iter().map(|it| self.at(it)), |it| *it)
     }
 
     /// True if successful reads have many values, or all that occur.
     fn is_cleared_by(&self, proofs: &Proofs) -> bool {
-        let of_reads = self.counts(proofs.reads.iter().copied());
-        let is_success = |it: &Completion| of_reads.iter().any(|read| read.0 == self.at(it.row));
+        let of_reads = self.counts(&proofs.reads);
+        let is_success = |it: &Completion| of_reads.iter().any(|read| read.0 == self.at(it));
         of_reads.len() > SUCCESSES_MAX
             || (!self.has_remarks(&of_reads) && self.completions.iter().all(is_success))
     }
@@ -156,10 +137,8 @@ impl Column<'_> {
         let renames = |subject: &dyn Fn(usize) -> (usize, ValueId)| {
             let mut values = HashMap::new();
             let is_constant = self.completions.iter().all(|it| {
-                *values
-                    .entry(subject(it.row as usize))
-                    .or_insert(self.at(it.row))
-                    == self.at(it.row)
+                let known = values.entry(subject(it.row as usize));
+                *known.or_insert(self.at(it)) == self.at(it)
             });
             is_constant && values.len() == distinct
         };
@@ -175,21 +154,21 @@ impl Column<'_> {
 
     /// None if the field is harmless.
     fn successes(&self, proofs: &Proofs) -> Option<Successes> {
-        let all = self.counts(self.completions.iter().map(|it| it.row));
-        let mut of_reads = self.counts(proofs.reads.iter().copied());
+        let (all, mut of_reads) = (self.counts(self.completions), self.counts(&proofs.reads));
         let blank = all.iter().map(|it| it.0).find(|it| self.is_blank(*it));
-        let is_suggested = self.is_named
-            || of_reads
-                .iter()
-                .any(|it| self.usual_outcome(it.0) == Some(Outcomes::OK));
-        if self.has_remarks(&of_reads) {
-            of_reads.retain(|it| self.is_blank(it.0) || it.1 >= PROOFS_MIN);
-            let usual: Vec<ValueId> = of_reads.iter().map(|it| it.0).take(SUCCESSES_MAX).collect();
-            return Some(Successes {
+        let says_ok = |it: &(ValueId, usize)| self.usual_outcome(it.0) == Some(Outcomes::OK);
+        let is_suggested = self.is_named || of_reads.iter().any(says_ok);
+        let most_usual = |counts: &[(ValueId, usize)], is_clear: bool| {
+            let usual: Vec<ValueId> = counts.iter().map(|it| it.0).take(SUCCESSES_MAX).collect();
+            Successes {
                 of_writes: usual.clone(),
                 of_reads: usual,
-                is_clear: is_suggested,
-            });
+                is_clear,
+            }
+        };
+        if self.has_remarks(&of_reads) {
+            of_reads.retain(|it| self.is_blank(it.0) || it.1 >= PROOFS_MIN);
+            return Some(most_usual(&of_reads, is_suggested));
         }
         let has_flags = all
             .iter()
@@ -203,28 +182,24 @@ impl Column<'_> {
         }
         if of_reads.is_empty() {
             // Without reads, the first operation is the most likely to have succeeded.
-            let first = self.at(self.completions[0].row);
+            let first = self.at(&self.completions[0]);
             let (usual, count) = all[0];
             let has_majority = 2 * count >= self.completions.len();
             let stands_out = usual == first && 2 * count >= 3 * all[1].1 && count >= PROOFS_MIN;
             let first = (has_majority || stands_out || is_suggested).then_some(first);
             of_reads.push((blank.or(first)?, 0));
         }
-        of_reads.truncate(SUCCESSES_MAX);
-        let of_reads: Vec<ValueId> = of_reads.iter().map(|it| it.0).collect();
-        let shared = proofs
-            .writes
-            .iter()
-            .filter(|&&it| of_reads.contains(&self.at(it)))
-            .count();
-        let seen = self.counts(proofs.seen_writes.iter().copied());
-        let is_proven = self.is_blank(of_reads[0])
-            || (proofs.reads.len() > 1 && proofs.reads.len() + shared >= PROOFS_MIN);
-        let mut successes = Successes {
-            is_clear: is_suggested || (shared > 0 && is_proven && of_reads.len() == 1),
-            of_writes: of_reads.clone(),
-            of_reads,
-        };
+        let mut successes = most_usual(&of_reads, is_suggested);
+        if let [only] = successes.of_reads[..] {
+            let shared = proofs
+                .writes
+                .iter()
+                .filter(|it| self.at(it) == only)
+                .count();
+            let are_enough = proofs.reads.len() > 1 && proofs.reads.len() + shared >= PROOFS_MIN;
+            successes.is_clear |= shared > 0 && (self.is_blank(only) || are_enough);
+        }
+        let seen = self.counts(&proofs.seen_writes);
         if seen.is_empty() || seen.iter().any(|it| successes.of_reads.contains(&it.0)) {
             // A flag may be left out of the writes that failed, and of all reads.
             if seen.first().is_some_and(|it| self.is_flag(it.0)) {
@@ -248,19 +223,16 @@ impl Column<'_> {
 
     /// The values that may overrule a status of success, as a code in the body of an HTTP reply does.
     fn codes(&self, proofs: &Proofs, successes: &Successes) -> HashSet<ValueId> {
-        let is_odd_read = |it: &Completion| {
-            it.kind == Kind::Read && !successes.of_reads.contains(&self.at(it.row))
-        };
-        let is_status = self.is_named || self.completions.iter().any(is_odd_read);
+        let is_odd =
+            |it: &Completion| it.kind == Kind::Read && !successes.of_reads.contains(&self.at(it));
+        let is_status = self.is_named || self.completions.iter().any(is_odd);
         // A field that only some writes have is asked about as their option.
-        if !successes.is_clear
-            || (!is_status && self.history.values().is_zero(successes.of_reads[0]))
-        {
+        let is_option = !is_status && self.history.values().is_zero(successes.of_reads[0]);
+        if !successes.is_clear || is_option {
             return HashSet::new();
         }
-        let mut codes: HashSet<ValueId> =
-            self.completions.iter().map(|it| self.at(it.row)).collect();
-        for (value, count) in self.counts(proofs.seen_writes.iter().copied()) {
+        let mut codes: HashSet<ValueId> = self.completions.iter().map(|it| self.at(it)).collect();
+        for (value, count) in self.counts(&proofs.seen_writes) {
             if !is_status && count >= PROOFS_MIN {
                 codes.remove(&value);
             }
@@ -268,14 +240,22 @@ impl Column<'_> {
         codes
     }
 
+    /// The operations with another value than successes have, each with the outcomes that it may stand for.
+    fn possible_failures(&self, proofs: &Proofs) -> Option<Vec<(Completion, Outcomes)>> {
+        let successes = self.successes(proofs)?;
+        let codes = self.codes(proofs, &successes);
+        let open = |it: &Completion| Some((*it, self.outcomes(it, &successes, &codes)?));
+        Some(self.completions.iter().filter_map(open).collect())
+    }
+
     /// The outcomes that an operation may have because of this field. None if it changes nothing.
     fn outcomes(
         &self,
-        completion: Completion,
+        completion: &Completion,
         successes: &Successes,
         codes: &HashSet<ValueId>,
     ) -> Option<Outcomes> {
-        let value = self.at(completion.row);
+        let value = self.at(completion);
         let usual = match completion.kind {
             Kind::Read => &successes.of_reads,
             _ => &successes.of_writes,
@@ -307,67 +287,51 @@ impl Column<'_> {
     /// The conditional operations that lack a field which successes have. That may be the only sign of a refusal, as encoders
     /// leave out `false`, and a refusal has no new version. A field that reads lack at random is no such sign.
     fn possible_refusals(&self, proofs: &Proofs) -> Vec<(Completion, Outcomes)> {
-        let is_blank = |row: &u32| self.is_blank(self.at(*row));
-        let blank_reads = proofs.reads.iter().filter(|row| is_blank(row)).count();
+        let is_blank = |it: &Completion| self.is_blank(self.at(it));
+        let blank_reads = proofs.reads.iter().filter(|it| is_blank(it)).count();
         if (1..proofs.reads.len()).contains(&blank_reads) {
             return Vec::new();
         }
         let is_in_all_successes = blank_reads == 0
             && !proofs.reads.is_empty()
             && !proofs.seen_writes.iter().all(is_blank);
-        let function = |row: u32| self.history.function_of(row as usize);
+        let function = |it: &Completion| self.history.function_of(it.row as usize);
         let mut have_field = vec![is_in_all_successes; self.history.functions().len()];
-        let mut show_refusals = vec![false; have_field.len()];
-        let mut lacking = Vec::new();
-        for completion in self
-            .completions
-            .iter()
-            .filter(|it| it.kind.is_conditional())
-        {
-            let row = completion.row;
-            let answer = self.history.value_column()[row as usize];
-            let is_unanswered = matches!(completion.basis, Basis::Assumed | Basis::Affirmed)
-                && (answer.is_null() || answer == completion.argument);
-            show_refusals[function(row)] |= completion.is_refused;
-            if is_unanswered && is_blank(&row) {
-                lacking.push(*completion);
-            } else if is_unanswered {
-                have_field[function(row)] = true;
-            }
-        }
-        lacking.retain(|it| have_field[function(it.row)]);
-        let question = |completion: Completion| {
+        let mut outcomes = vec![Outcomes::ANY; have_field.len()];
+        let (all, mut lacking) = (self.completions.iter(), Vec::<&Completion>::new());
+        for it in all.filter(|it| it.kind.is_conditional()) {
+            let answer = self.history.value_column()[it.row as usize];
+            let is_unanswered =
+                it.basis.is_success() && (answer.is_null() || answer == it.argument);
             // A file that shows refusals in another way does not need this field for them.
-            if show_refusals[function(completion.row)] {
-                (completion, Outcomes::OK | Outcomes::UNKNOWN)
-            } else {
-                (completion, Outcomes::ANY)
+            if it.is_refused {
+                outcomes[function(it)] = Outcomes::OK | Outcomes::UNKNOWN;
             }
-        };
-        lacking.into_iter().map(question).collect()
+            have_field[function(it)] |= is_unanswered && !is_blank(it);
+            lacking.extend((is_unanswered && is_blank(it)).then_some(it));
+        }
+        let lacking = lacking.into_iter().filter(|it| have_field[function(it)]);
+        lacking.map(|it| (*it, outcomes[function(it)])).collect()
     }
 
     /// The operations that a field of free text describes with a usual word for a failure.
     fn described_failures(&self, proofs: &Proofs) -> Vec<(Completion, Outcomes)> {
         let mut known = vec![None; self.history.values().len()];
-        let mut failure = |row: u32| {
-            let value = self.at(row);
+        let mut failure = |it: &Completion| {
             // Small integers are beyond the list.
-            let outcome = known
-                .get_mut(value.raw() as usize)?
-                .get_or_insert_with(|| self.usual_outcome(value));
+            let known = known.get_mut(self.at(it).raw() as usize)?;
+            let outcome = known.get_or_insert_with(|| self.usual_outcome(self.at(it)));
             outcome.filter(|it| *it != Outcomes::OK)
         };
-        if 2 * proofs.reads.iter().filter_map(|&it| failure(it)).count() > proofs.reads.len() {
+        if 2 * proofs.reads.iter().filter_map(&mut failure).count() > proofs.reads.len() {
             return Vec::new();
         }
         let assumed = self
             .completions
             .iter()
             .filter(|it| it.basis == Basis::Assumed);
-        assumed
-            .filter_map(|it| Some((*it, failure(it.row)? | Outcomes::OK)))
-            .collect()
+        let open = |it: &Completion| Some((*it, failure(it)? | Outcomes::OK));
+        assumed.filter_map(open).collect()
     }
 }
 
@@ -377,23 +341,11 @@ pub(crate) fn is_named_like_a_key(field: &str) -> bool {
     clock::has_word(field, WORDS)
 }
 
-/// Adds the questions about unknown fields to a history. Returns their rows and their numbers.
-pub(super) fn ask(history: &mut History, completions: &[Completion]) -> Vec<(u32, u32)> {
-    let mut open = Vec::new();
-    for (question, rows) in questions(history, completions) {
-        let number = history.add_subject(question);
-        open.extend(rows.into_iter().map(|row| (row, number)));
-    }
-    open
-}
-
 /// Replaces each message by the first that differs from it only in its numbers. An ID would make every value unique.
 fn by_wording(history: &History, mut column: Vec<ValueId>) -> Vec<ValueId> {
     let text = |value: ValueId| {
-        let json = history.values().json_bytes(value)?;
-        str::from_utf8(json)
-            .ok()
-            .filter(|it| it.starts_with('"') && it.contains([' ', '=']))
+        let json = str::from_utf8(history.values().json_bytes(value)?).ok()?;
+        (json.starts_with('"') && json.contains([' ', '='])).then_some(json)
     };
     let sample: HashSet<ValueId> = column.iter().take(SAMPLE).copied().collect();
     let is_varied = sample.len() > SUCCESSES_MAX || 2 * sample.len() >= column.len();
@@ -409,43 +361,36 @@ fn by_wording(history: &History, mut column: Vec<ValueId>) -> Vec<ValueId> {
     column
 }
 
-fn questions(history: &History, completions: &[Completion]) -> Vec<(Subject, Vec<u32>)> {
+/// The values of unknown fields that may tell outcomes, each with its rows.
+pub(super) fn find(history: &History, completions: &[Completion]) -> Vec<(Subject, Vec<u32>)> {
     let sample = Proofs::of(history, &completions[..completions.len().min(SAMPLE)]);
     let proofs = LazyCell::new(|| Proofs::of(history, completions));
-    let mut questions: Vec<(Subject, Vec<u32>)> = Vec::new();
-    for field in history.ignored_fields().filter(|it| !is_explained(it)) {
+    let mut subjects: Vec<(Subject, Vec<u32>)> = Vec::new();
+    for field in history.unexplained_fields() {
         let column = Column {
             history,
             completions,
             values: by_wording(history, history.ignored_column(field)),
             is_named: clock::has_word(field, OUTCOME_WORDS),
         };
-        let successes = (!column.is_cleared_by(&sample)).then(|| column.successes(&proofs));
         let mut open = column.described_failures(&sample);
-        if let Some(successes) = successes.flatten() {
-            let codes = column.codes(&proofs, &successes);
-            open.extend(
-                completions
-                    .iter()
-                    .filter_map(|it| Some((*it, column.outcomes(*it, &successes, &codes)?))),
-            );
+        if !column.is_cleared_by(&sample) {
+            open.extend(column.possible_failures(&proofs).unwrap_or_default());
         }
         open.extend(column.possible_refusals(&sample));
         let mut numbers = HashMap::new();
-        for (Completion { row, kind, .. }, outcomes) in open {
+        for (it, outcomes) in open {
+            let (f, value) = (history.row(it.row as usize).f, column.at(&it));
             // Other operations may lack the field for another reason.
-            let operation = (kind.is_conditional() && column.at(row).is_null())
-                .then(|| history.row(row as usize).f);
-            let number = *numbers
-                .entry((operation, column.at(row), outcomes))
-                .or_insert_with(|| {
-                    let value = name(history.values().value(column.at(row)));
-                    let field = operation.map_or_else(|| field.to_owned(), |f| scoped(field, f));
-                    questions.push((Subject::Value(field, value, outcomes), Vec::new()));
-                    questions.len() - 1
-                });
-            questions[number].1.push(row);
+            let scope = (it.kind.is_conditional() && value.is_null()).then_some(f);
+            let number = numbers.entry((scope, value, outcomes)).or_insert_with(|| {
+                let field = scope.map_or_else(|| field.to_owned(), |f| scoped(field, f));
+                let subject = Subject::Value(field, history.text(value), outcomes);
+                subjects.push((subject, Vec::new()));
+                subjects.len() - 1
+            });
+            subjects[*number].1.push(it.row);
         }
     }
-    questions
+    subjects
 }

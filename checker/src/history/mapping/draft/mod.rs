@@ -6,17 +6,17 @@
 mod columns;
 mod text;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
+use std::collections::BTreeMap;
 
+use hashbrown::HashSet;
 use serde_json::Value;
 
 use super::cell::Cell;
 use super::layout::word_of_type;
-use super::names::{Kind, ROLES, Role, is_usual_error};
+use super::names::{Kind, Role, is_usual_error};
 use super::odd_answers::odd_answers;
 use super::signals;
-use super::statements::{Mapping, OPEN, PUT_IF_ABSENT, WITH};
+use super::statements::{Mapping, OPEN, PUT_IF_ABSENT, WITH, is_part_of};
 use crate::history::{History, clock, name};
 pub(in crate::history) use columns::field_with_variants;
 use columns::{Column, Uses};
@@ -30,8 +30,8 @@ const SHOWN_MAX: usize = 12;
 
 const UNIT: &str = "add its unit, as in duration_ms, unless the other time has none either";
 
-/// Open values, by the name under which `outcomes` has them.
-type Asked<'a> = BTreeMap<String, BTreeMap<String, Uses<'a>>>;
+/// Open values, with their uses.
+type Asked<'a> = Vec<(String, Uses<'a>)>;
 
 /// What keeps a file from a verdict.
 #[derive(Default)]
@@ -68,46 +68,31 @@ pub(in crate::history) fn draft(
         obstacles,
         columns,
     };
-    let fields = draft
-        .columns
-        .iter()
-        .map(|it| format!("  {}\n", draft.field(it)));
-    let fields: String = fields.collect();
-    let mut operations = stated_operations(mapping);
+    let mut operations = BTreeMap::new();
     if obstacles.is_unexplained {
-        for operation in draft.unclear_operations(unclear) {
-            operations
-                .entry(operation)
-                .or_insert_with(|| OPEN.to_owned());
-        }
+        let unclear = draft.unclear_operations(unclear).into_iter();
+        operations.extend(unclear.map(|f| (f, OPEN.to_owned())));
     }
-    let answers = mapping
-        .stated
-        .answers
-        .iter()
-        .map(|it| (it.0.clone(), it.1.to_string()));
+    for (old, new) in &mapping.renames {
+        let insertion = mapping.insertions.contains(old).then_some(PUT_IF_ABSENT);
+        operations.insert(old.clone(), insertion.map_or(scalar(new), str::to_owned));
+    }
+    let operations = draft.entries("operations", operations);
+    let answers = mapping.stated.answers.iter();
+    let answers = answers.map(|it| (it.0.clone(), it.1.to_string()));
     let answers = draft.entries("answers", answers.collect());
-    let answers = if answers.is_empty() {
-        answers
-    } else {
-        format!("{ANSWERS}{answers}")
-    };
+    let about_answers = if answers.is_empty() { "" } else { ANSWERS };
+    let (settings, fields, outcomes) = (draft.settings(), draft.fields(), draft.outcomes());
     format!(
-        "{TOP}{}{FIELDS}{fields}{}{OPERATIONS}{}{answers}{OUTCOMES}{}",
-        draft.settings(),
-        draft.other_fields(),
-        draft.entries("operations", operations),
-        draft.outcomes()
+        "{TOP}{settings}{FIELDS}{fields}{OPERATIONS}{operations}{about_answers}{answers}{OUTCOMES}{outcomes}"
     )
 }
 
 impl<'a> Draft<'a> {
     /// The entries of the obstacles' lines in one section.
     fn offered(&self, section: &'a str) -> impl Iterator<Item = (&'a String, &'a Value)> + use<'a> {
-        let lines = self.obstacles.lines.iter();
-        lines
-            .filter_map(move |line| line[section].as_object())
-            .flatten()
+        let sections = self.obstacles.lines.iter().map(move |line| &line[section]);
+        sections.filter_map(Value::as_object).flatten()
     }
 
     /// The stated entries of a section, and the open ones with their possible meanings.
@@ -115,73 +100,65 @@ impl<'a> Draft<'a> {
         for (key, _) in self.offered(section) {
             let meanings = self.offered(section).filter(|it| it.0 == key);
             let meanings: Vec<String> = meanings.map(|it| name(it.1.clone())).collect();
-            entries
-                .entry(key.clone())
-                .or_insert(format!("{OPEN}  # {}", meanings.join(" or ")));
+            let open = format!("{OPEN}  # {}", meanings.join(" or "));
+            entries.entry(key.clone()).or_insert(open);
         }
-        let lines = entries
-            .iter()
-            .map(|(key, meaning)| format!("  {}: {meaning}\n", scalar(key)));
-        lines.collect()
+        let line = |(key, meaning): (String, String)| format!("  {}: {meaning}\n", scalar(&key));
+        entries.into_iter().map(line).collect()
     }
 
     /// The entries outside the sections.
     fn settings(&self) -> String {
-        let stated = &self.mapping.stated;
-        let mut text = String::new();
-        for (key, value) in [
-            ("model", stated.model.as_deref().map(scalar)),
-            (
-                "initial",
-                (!stated.initial.is_null()).then(|| stated.initial.to_string()),
-            ),
-            (
-                "numbers",
-                stated.has_numbers_as_text.then(|| "text".to_owned()),
-            ),
-        ] {
+        let line = |key: &str, stated: Option<String>| {
             let offered = self.obstacles.lines.iter().find_map(|it| it.get(key));
-            if let Some(value) = value.or(offered.map(|it| format!("{OPEN}  # perhaps {it}"))) {
-                let _ = writeln!(text, "{key}: {value}");
-            }
-        }
-        text
+            let value = stated.or(offered.map(|it| format!("{OPEN}  # perhaps {it}")));
+            value.map_or(String::new(), |it| format!("{key}: {it}\n"))
+        };
+        let stated = &self.mapping.stated;
+        let model = stated.model.as_deref().map(scalar);
+        let initial = (!stated.initial.is_null()).then(|| stated.initial.to_string());
+        let numbers = stated.has_numbers_as_text.then(|| "text".to_owned());
+        line("model", model) + &line("initial", initial) + &line("numbers", numbers)
+    }
+
+    fn column(&self, name: &str) -> Option<&Column<'a>> {
+        self.columns.iter().find(|it| it.name == name)
     }
 
     /// None if the field is unknown.
     fn meaning(&self, column: &Column) -> Option<&'a str> {
-        let usual = column.role.map(Role::name);
-        let usual = usual.filter(|it| self.read.is_some() || !is_contested(self.survey, it));
+        // The names of two fields may suggest a role that only one can have.
+        let is_contested =
+            |role: Role| !role.tells_outcome() && self.survey.fields_with(role.name()).count() > 1;
+        let is_clear = |role: &Role| self.read.is_some() || !is_contested(*role);
+        let usual = column.role.filter(is_clear);
         let stated = self.mapping.field(&column.name);
-        stated.map(|it| &*it.meaning).or(usual)
+        stated.map(|it| &*it.meaning).or(usual.map(Role::name))
     }
 
-    /// The line under `fields`. That of a field which does not matter is a comment.
+    /// The lines for the columns, and for the stated fields that have none, such as those at the top of the file.
+    fn fields(&self) -> String {
+        let stated = self.mapping.fields.iter();
+        let others = stated.filter(|it| self.column(&it.name).is_none());
+        let others = others.map(|it| format!("{}: {}", scalar(&it.name), it.meaning));
+        let lines = self.columns.iter().map(|it| self.field(it)).chain(others);
+        lines.fold(String::new(), |text, line| text + "  " + &line + "\n")
+    }
+
+    /// The line of a field that does not matter is a comment.
     fn field(&self, column: &Column) -> String {
-        let field = scalar(&column.name);
-        let is_within = |outer: &str| {
-            column
-                .name
-                .strip_prefix(outer)
-                .is_some_and(|it| it.is_empty() || it.starts_with('.'))
-        };
+        let (name, field) = (&column.name, scalar(&column.name));
         // What a missing value means may be in any unknown field.
-        let is_missing = self
-            .offered("outcomes")
-            .any(|it| it.1.get("null").is_some());
+        let lacks_value = |it: (&String, &Value)| it.1.get("null").is_some();
+        let is_within = |it: (&String, &Value)| name == it.0 || is_part_of(name, it.0);
         let is_asked = self.obstacles.is_unexplained
-            || is_missing
-            || self.offered("fields").any(|it| is_within(it.0));
-        let is_clock = clock::of_field(&column.name).is_some()
-            && self
-                .read
-                .is_some_and(|history| history.ignored_fields().all(|it| it != column.name));
+            || self.offered("outcomes").any(lacks_value)
+            || self.offered("fields").any(is_within);
+        let is_used = |history: &History| history.ignored_fields().all(|it| it != name);
+        let is_clock = clock::of_field(name).is_some() && self.read.is_some_and(is_used);
+        let lacks_unit = self.read.is_none() && self.mapping.unit(name).is_none();
         match self.meaning(column) {
-            Some("duration")
-                if self.read.is_none() && self.mapping.unit(&column.name).is_none() =>
-            {
-                format!("{field}: duration  # {UNIT}")
-            }
+            Some("duration") if lacks_unit => format!("{field}: duration  # {UNIT}"),
             Some(meaning) => format!("{field}: {meaning}"),
             None if is_clock => format!("# {field}: time"),
             None if !is_asked => format!("# {field}: ignore  # {}", examples(&column.values)),
@@ -190,171 +167,102 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// The stated fields that have no column, such as those at the top of the file.
-    fn other_fields(&self) -> String {
-        let mut text = String::new();
-        for field in &self.mapping.fields {
-            if self.columns.iter().all(|it| it.name != field.name) {
-                let _ = writeln!(text, "  {}: {}", scalar(&field.name), field.meaning);
-            }
-        }
-        text
-    }
-
     /// The operations that no model has, and those other than a `cas` that expect a value.
     fn unclear_operations(&self, unclear: fn(Vec<String>) -> Vec<String>) -> Vec<String> {
         let with_role = |role| self.columns.iter().filter(move |it| it.role == Some(role));
         let Some(field) = with_role(Role::F).next() else {
             return Vec::new();
         };
-        let names: Vec<String> = field.values.iter().map(|it| name(it.0.clone())).collect();
-        let mut all = unclear(names.clone());
+        let mut all = unclear(field.values.iter().map(|it| name(it.0.clone())).collect());
         all.truncate(VALUES_MAX);
         for old in with_role(Role::Old).filter(|_| self.read.is_none()) {
-            let users = field
-                .cells
-                .iter()
-                .zip(&old.cells)
-                .filter_map(|(f, old)| old.and(*f));
-            let users = users
-                .collect::<BTreeSet<u32>>()
-                .into_iter()
-                .map(|at| &names[at as usize]);
-            let others = users.filter(|f| Kind::of(self.mapping.renamed(f)) != Kind::Cas);
+            let [names, olds] = [field, old].map(|it| self.survey.ignored_column(&it.name));
+            let users = names.into_iter().zip(olds).filter(|it| !it.1.is_null());
+            let users: HashSet<_> = users.map(|it| it.0).filter(|it| !it.is_null()).collect();
+            let others = users.into_iter().map(|f| self.survey.text(f));
+            let others = others.filter(|f| Kind::of(self.mapping.renamed(f)) != Kind::Cas);
             all.extend(others.map(|f| format!("{f}{WITH}{}", old.name)));
         }
         all
     }
 
-    /// All values that are open in the fields of the obstacles, and the stated ones.
-    fn outcomes(&self) -> String {
-        let mut asked = self.read.map(open_values).unwrap_or_default();
+    /// The open values of the history, if the obstacles are about their field, and the further values that these name.
+    fn open_values(&self) -> BTreeMap<String, Asked<'a>> {
+        let mut asked: BTreeMap<String, Asked> = BTreeMap::new();
+        if let Some(history) = self.read {
+            for open in history.open_rows().chain(odd_answers(history, &|_| false)) {
+                let values = asked.entry(open.field.to_owned()).or_default();
+                values.push((open.value.into_owned(), Uses::once(history, open.row)));
+            }
+        }
         asked.retain(|field, _| {
             self.obstacles.is_unexplained || self.offered("outcomes").any(|it| it.0 == field)
         });
-        for (field, values) in self.offered("outcomes") {
-            let column = self.columns.iter().find(|it| it.name == *field);
-            let mut cells = column.into_iter().flat_map(|it| &it.values);
-            if let Some((value, uses)) = cells.find(|it| values.get(name(it.0.clone())).is_some()) {
-                asked
-                    .entry(field.clone())
-                    .or_default()
-                    .entry(name(value.clone()))
-                    .or_insert(*uses);
+        for (field, offered) in self.offered("outcomes") {
+            let cells = self.column(field).into_iter().flat_map(|it| &it.values);
+            let mut cells = cells.map(|it| (name(it.0.clone()), it.1));
+            if let Some(cell) = cells.find(|it| offered.get(&it.0).is_some()) {
+                let values = asked.entry(field.clone()).or_default();
+                values.extend(values.iter().all(|it| it.0 != cell.0).then_some(cell));
             }
         }
-        let sections = self
-            .columns
-            .iter()
-            .map(|it| self.values(it, asked.remove(&it.name).unwrap_or_default()));
-        sections.collect::<String>() + &self.other_sections(asked)
+        asked
+    }
+
+    /// The open values and the stated ones: for each column, then for fields in one operation and for those that this file lacks.
+    fn outcomes(&self) -> String {
+        let (mut asked, mut text) = (self.open_values(), String::new());
+        for (name, _) in &self.mapping.outcomes {
+            asked.entry(name.clone()).or_default();
+        }
+        for column in &self.columns {
+            let open = asked.remove(&column.name).unwrap_or_default();
+            text += &self.values(column, Uses::sum(open));
+        }
+        for (name, open) in asked {
+            text += &section(self.mapping, &name, &Uses::sum(open), &str::to_owned, &[]);
+        }
+        text
     }
 
     /// The part of `outcomes` for a field.
-    fn values(&self, column: &Column<'a>, mut open: BTreeMap<String, Uses<'a>>) -> String {
+    fn values(&self, column: &Column<'a>, mut open: Asked<'a>) -> String {
         let mut defaults = Vec::new();
         // Once an unknown field tells outcomes, all its values need a meaning.
         let role = column.role.filter(|_| self.meaning(column).is_some());
         let role = role.or((!open.is_empty()).then_some(Role::Outcome));
+        let known: HashSet<String> = open.iter().map(|it| it.0.clone()).collect();
         if let Some(role) = role.filter(|it| it.tells_outcome()) {
             for (value, uses) in &column.values {
-                let text = name(value.clone());
-                if open.contains_key(&text) || self.mapping.entry(&column.name, &text).is_some() {
+                let (cell, text) = (Cell::of(value), name(value.clone()));
+                if known.contains(&text) || self.mapping.entry(&column.name, &text).is_some() {
                     continue;
                 }
                 let is_asked = match role {
-                    Role::Type => self.read.is_none() && word_of_type(&Cell::of(value)).is_none(),
-                    _ => self.read.is_none() || (column.role.is_none() && !open.is_empty()),
+                    Role::Type => self.read.is_none() && word_of_type(&cell).is_none(),
+                    _ => self.read.is_none() || column.role.is_none(),
                 };
-                match signals::usual(role, &Cell::of(value)) {
-                    Some((usual, _)) if usual.is_single() => {
-                        defaults.push((text, usual.names()[0]));
-                    }
-                    Some(_) if is_asked && !is_usual_error(&text) => drop(open.insert(text, *uses)),
+                match signals::usual(role, &cell) {
+                    Some((only, _)) if only.is_single() => defaults.push((text, only.names()[0])),
+                    Some(_) if is_asked && !is_usual_error(&text) => open.push((text, *uses)),
                     _ => {}
                 }
             }
         }
-        section(
-            self.mapping,
-            &column.name,
-            open,
-            &|it| self.without_keys(it),
-            &defaults,
-        )
-    }
-
-    /// The parts of `outcomes` that are about a field in one operation, or about one that this file lacks.
-    fn other_sections(&self, mut asked: Asked) -> String {
-        for (name, _) in &self.mapping.outcomes {
-            asked.entry(name.clone()).or_default();
-        }
-        asked.retain(|name, _| self.columns.iter().all(|it| it.name != *name));
-        let sections = asked.into_iter();
-        sections
-            .map(|(name, open)| section(self.mapping, &name, open, &str::to_owned, &[]))
-            .collect()
+        let general = |message: &str| self.without_keys(message);
+        section(self.mapping, &column.name, &open, &general, &defaults)
     }
 
     /// A message with `*` for each word that is a key or a client, so that a mapping also fits the next log.
     fn without_keys(&self, message: &str) -> String {
-        let keys = self
-            .columns
-            .iter()
-            .filter(|it| matches!(it.role, Some(Role::Key | Role::Process)));
-        let is_key = |word: &str| {
-            keys.clone()
-                .any(|column| column.values.iter().any(|it| it.0 == word))
-        };
+        let has_keys = |it: &&Column| matches!(it.role, Some(Role::Key | Role::Process));
+        let columns = self.columns.iter().filter(has_keys);
+        let keys = columns.flat_map(|it| &it.values);
+        let is_key = |word: &str| message.contains(' ') && keys.clone().any(|it| it.0 == word);
         let word = |word: &str| match word.trim_matches(|it| "\"'(),:".contains(it)) {
-            bare if message.contains(' ') && !bare.is_empty() && is_key(bare) => {
-                word.replacen(bare, "*", 1)
-            }
+            bare if !bare.is_empty() && is_key(bare) => word.replacen(bare, "*", 1),
             _ => word.to_owned(),
         };
         message.split(' ').map(word).collect::<Vec<_>>().join(" ")
     }
-}
-
-/// The values that are open questions, by their fields.
-fn open_values(history: &History) -> Asked<'_> {
-    let mut asked = Asked::new();
-    for open in history.open_rows().chain(odd_answers(history, &|_| false)) {
-        let row = open.row;
-        let values = asked.entry(open.field.to_owned()).or_default();
-        values
-            .entry(open.value.into_owned())
-            .or_insert(Uses {
-                count: 0,
-                history,
-                row,
-            })
-            .count += 1;
-    }
-    asked
-}
-
-/// True if the names of two fields suggest a role that only one can have.
-fn is_contested(survey: &History, role: &str) -> bool {
-    let is_shared = ROLES.iter().any(|it| it.1 == role && it.0.tells_outcome());
-    !is_shared
-        && survey
-            .origin()
-            .fields
-            .iter()
-            .filter(|it| it.1 == Some(role))
-            .count()
-            > 1
-}
-
-fn stated_operations(mapping: &Mapping) -> BTreeMap<String, String> {
-    let renames = mapping
-        .renames
-        .iter()
-        .map(|it| (it.0.clone(), scalar(&it.1)));
-    let insertions = mapping
-        .insertions
-        .iter()
-        .map(|it| (it.clone(), PUT_IF_ABSENT.to_owned()));
-    renames.chain(insertions).collect()
 }

@@ -1,16 +1,15 @@
 //! The text of a draft.
 
-use std::collections::BTreeMap;
-
 use hashbrown::HashMap;
 use serde_json::Value;
 
 use super::super::odd_answers::without_numbers;
-use super::super::statements::{Mapping, OPEN};
+use super::super::statements::{Entry, Mapping, OPEN};
 use super::columns::Uses;
 use super::{SHOWN_MAX, VALUES_MAX};
 use crate::history::ambiguity::quoted;
 use crate::history::name;
+use crate::sort::Sort;
 
 /// A longer value gets a pattern.
 const CHARS_MAX: usize = 120;
@@ -72,10 +71,8 @@ pub(super) fn examples(values: &[(Value, Uses)]) -> String {
         *count += 1;
         values.len() <= SHOWN_MAX || *count <= OF_A_FORM_MAX
     });
-    let shown: Vec<String> = texts
-        .take(SHOWN_MAX)
-        .map(|it| printable(&quoted(&it)))
-        .collect();
+    let shown = texts.take(SHOWN_MAX).map(|it| printable(&quoted(&it)));
+    let shown: Vec<String> = shown.collect();
     match values.len() - shown.len() {
         _ if shown.is_empty() => "always empty".to_owned(),
         0 => shown.join(", "),
@@ -87,53 +84,44 @@ pub(super) fn examples(values: &[(Value, Uses)]) -> String {
 pub(super) fn section(
     mapping: &Mapping,
     field: &str,
-    open: BTreeMap<String, Uses>,
+    open: &[(String, Uses)],
     general: &dyn Fn(&str) -> String,
     defaults: &[(String, &str)],
 ) -> String {
     let stated = mapping.outcomes_of(field);
-    let mut lines: Vec<String> = stated
-        .iter()
-        .map(|it| format!("{}: {}", scalar(&it.0), it.1.name()))
-        .collect();
+    let line = |(value, meaning): &Entry| format!("{}: {}", scalar(value), meaning.name());
+    let mut lines: Vec<String> = stated.iter().map(line).collect();
     let are_many = open.len() > VALUES_MAX;
     // Codes recur, and IDs do not.
     let mut unique: HashMap<String, usize> = HashMap::new();
     for (value, _) in open.iter().filter(|it| it.1.count == 1) {
         *unique.entry(without_numbers(value)).or_default() += 1;
     }
-    let mut patterns: BTreeMap<String, Uses> = BTreeMap::new();
-    for (value, uses) in open {
-        let mut pattern = Some(without_numbers(&value))
+    let pattern = |(value, uses): &(String, _)| {
+        let mut pattern = Some(without_numbers(value))
             .filter(|it| (are_many || unique.get(it) > Some(&3)) && it != "*")
-            .unwrap_or_else(|| general(&value));
+            .unwrap_or_else(|| general(value));
         if let Some((end, _)) = pattern.char_indices().nth(CHARS_MAX) {
             pattern.replace_range(end.., "*");
         }
-        let all = patterns.entry(pattern).or_insert(Uses { count: 0, ..uses });
-        all.count += uses.count;
-    }
+        (pattern, *uses)
+    };
     let is_new = |pattern: &str| stated.iter().all(|it| it.0 != pattern);
-    let mut patterns: Vec<(String, Uses)> =
-        patterns.into_iter().filter(|it| is_new(&it.0)).collect();
+    let mut patterns = Uses::sum(open.iter().map(pattern).filter(|it| is_new(&it.0)));
     // Among many values, words are more likely to be outcomes than the rest.
     let is_late =
         |pattern: &str| are_many && !without_numbers(pattern).contains(char::is_alphabetic);
-    patterns.sort_by_key(|it| (is_late(&it.0), usize::MAX - it.1.count));
+    patterns.order_by(|it| (is_late(&it.0), usize::MAX - it.1.count, it.0.clone()));
     for (pattern, uses) in patterns.iter().take(VALUES_MAX) {
-        let place = printable(&uses.history.place(uses.row));
+        let (count, place) = (uses.count, printable(&uses.history.place(uses.row)));
         let missing = if pattern == "null" { "no value: " } else { "" };
-        lines.push(format!(
-            "{}: {OPEN}  # {missing}{} ×, as in {place}",
-            scalar(pattern),
-            uses.count
-        ));
+        let remark = format!("{missing}{count} ×, as in {place}");
+        lines.push(format!("{}: {OPEN}  # {remark}", scalar(pattern)));
     }
-    if patterns.len() > VALUES_MAX && is_new("*") {
-        lines.push(format!(
-            "\"*\": {OPEN}  # {} other values",
-            patterns.len() - VALUES_MAX
-        ));
+    if let others @ 1.. = patterns.len().saturating_sub(VALUES_MAX)
+        && is_new("*")
+    {
+        lines.push(format!("\"*\": {OPEN}  # {others} other values"));
     }
     let defaults = defaults.iter().take(VALUES_MAX);
     lines.extend(defaults.map(|(value, outcome)| format!("# {}: {outcome}", scalar(value))));
@@ -145,10 +133,9 @@ pub(super) fn section(
 
 /// A text as YAML, which includes the strings of JSON.
 pub(super) fn scalar(text: &str) -> String {
+    let is_safe = |it: char| it.is_ascii_alphanumeric() || "_.-".contains(it);
     let is_plain = text.starts_with(|it: char| it.is_ascii_alphanumeric())
-        && text
-            .bytes()
-            .all(|it| it.is_ascii_alphanumeric() || b"_.-".contains(&it))
+        && text.chars().all(is_safe)
         && !text.eq_ignore_ascii_case("null");
     if is_plain {
         text.to_owned()

@@ -1,11 +1,11 @@
-//! Gives each operation its outcome, or an open question if its record allows several.
+//! Gives each operation its outcome, or leaves it open if its record allows several.
 
 mod omissions;
+mod usage;
 
-use hashbrown::HashSet;
-use serde_json::Value;
 use smallvec::SmallVec;
 
+use super::Result;
 use super::cell::Cell;
 use super::endings::{Answer, Ending, Endings, Shape};
 use super::layout::Layout;
@@ -13,8 +13,10 @@ use super::names::{Kind, Role, is_one_of, is_usual_error};
 use super::signals::{Signal, Source};
 use super::statements::scoped;
 use crate::history::ambiguity::Outcomes;
-use crate::history::{History, Subject, Type, Unexpected, ValueId};
+use crate::history::{History, Subject, Type, ValueId};
+use usage::Usage;
 
+/// The least precise signal comes first.
 type Signals<'a> = SmallVec<[Signal<'a>; 2]>;
 
 /// How far an unknown field could still change an outcome.
@@ -29,6 +31,13 @@ pub(super) enum Basis {
     Settled,
 }
 
+impl Basis {
+    /// True for a success that an unknown field could overrule.
+    pub(super) fn is_success(self) -> bool {
+        matches!(self, Basis::Assumed | Basis::Affirmed)
+    }
+}
+
 /// The value of a completion.
 #[derive(Clone, Copy, PartialEq)]
 enum Content {
@@ -37,12 +46,13 @@ enum Content {
     Is(ValueId),
 }
 
-/// What becomes of the completions with one ending. If it has a question, this is their face value.
+/// What becomes of the completions with one ending. If their outcome is open, this is their face value.
 pub(super) struct Decision {
     type_: Type,
     content: Content,
     error: Option<ValueId>,
-    question: Option<u32>,
+    /// The number of the [`Subject::Value`] that leaves the outcome open.
+    subject: Option<u32>,
     pub(super) basis: Basis,
     /// True if the record itself says that the operation found no value, or that its condition did not hold.
     pub(super) is_refused: bool,
@@ -50,28 +60,13 @@ pub(super) struct Decision {
     pub(super) refusal: Option<Outcomes>,
 }
 
-/// How the whole file uses its fields.
-struct Usage<'a> {
+/// Decides one ending, by what the rest of its file shows.
+struct Decider<'a> {
     layout: &'a Layout,
-    kinds: &'a [Kind],
-    /// Pairs of a function and a field that says that one of its operations succeeded.
-    affirmed: HashSet<(u16, usize)>,
-    /// The fields that may say that a write has succeeded, also by a value that has no meaning yet.
-    receipts: HashSet<usize>,
-    /// Flags that are false where that has no meaning, and errors that are empty beside an answer.
-    fillers: HashSet<usize>,
-    /// The sentinels that reads return when nothing went wrong.
-    sentinels: Vec<Value>,
-    /// By function: true if some answer is not zero.
-    has_answer: Vec<bool>,
-    /// By function: true if some answer is in the field `output`.
-    has_output: Vec<bool>,
-    /// True if some record has no error at all, not even an empty one.
-    has_null_error: bool,
-    /// True if some operation other than a read answers with a version.
-    has_new_versions: bool,
-    /// By function: true if some record says that its condition did not hold.
-    has_mismatch: Vec<bool>,
+    usage: &'a Usage<'a>,
+    operation: &'a str,
+    shape: Shape,
+    signals: Signals<'a>,
 }
 
 /// Decides each ending.
@@ -79,45 +74,50 @@ pub(super) fn decide(
     history: &mut History,
     endings: &Endings,
     layout: &Layout,
-    kinds: &[Kind],
-) -> Result<Vec<Decision>, Unexpected> {
-    let all: Vec<Signals> = endings
-        .distinct
-        .iter()
-        .map(|it| signals(it, &history.functions()[usize::from(it.shape.f)], layout))
-        .collect();
-    let usage = Usage::of(layout, kinds, endings.distinct.iter().zip(&all));
-    usage.require_answers()?;
+) -> Result<Vec<Decision>> {
+    let (names, endings) = (history.functions().to_vec(), &endings.distinct);
+    let name = |ending: &Ending| &*names[usize::from(ending.shape.f)];
+    let all = endings.iter().map(|ending| {
+        let values = ending.signals.iter();
+        let signals = values.filter_map(|it| Signal::new(layout, name(ending), it.0, &it.1));
+        let mut signals: Signals = signals.collect();
+        signals.sort_by_key(Signal::precision);
+        signals
+    });
+    let all: Vec<Signals> = all.collect();
+    let usage = &Usage::of(layout, names.len(), endings, &all)?;
     let origin = history.origin_mut();
     origin.is_free_form = !all.iter().all(|it| it.iter().any(Signal::is_jepsens_type));
-    origin.answer_fields = Some([true, false].map(|of_reads| usage.answer_field(of_reads)));
-    let pairs = endings.distinct.iter().zip(all);
-    pairs
-        .map(|(ending, signals)| usage.decide(history, ending, signals))
-        .collect()
+    let has_outputs = [usage.has_output_of_reads, usage.has_output_of_writes];
+    let roles = has_outputs.map(|it| if it { Role::Output } else { Role::Value });
+    origin.answer_fields = Some(roles.map(|it| layout.field(it).to_owned()));
+    let decide = |(ending, signals): (&Ending, &Signals)| {
+        let decider = Decider {
+            layout,
+            usage,
+            operation: name(ending),
+            shape: ending.shape,
+            signals: signals[..].into(),
+        };
+        decider.decide(history, ending.first_row)
+    };
+    endings.iter().zip(&all).map(decide).collect()
 }
 
-/// Writes the decisions into the history. Returns the rows with open questions, and the numbers of these.
+/// Writes the decisions into the history. Returns the rows whose outcomes are open, with the numbers of their subjects.
 pub(super) fn apply(
     history: &mut History,
     endings: &Endings,
     decisions: &[Decision],
 ) -> Vec<(u32, u32)> {
     let mut open = Vec::new();
-    let is_plain = |it: &Decision| {
-        it.type_ == Type::Ok && it.content == Content::Recorded && it.question.is_none()
-    };
-    if decisions.iter().all(is_plain) {
-        return open;
-    }
     for &(row, ending) in &endings.rows {
         let decision = &decisions[ending as usize];
-        if is_plain(decision) {
-            continue;
-        }
-        open.extend(decision.question.map(|it| (row, it)));
+        open.extend(decision.subject.map(|it| (row, it)));
         let row = row as usize;
-        history.set_type(row, decision.type_);
+        if decision.type_ != Type::Ok {
+            history.set_type(row, decision.type_);
+        }
         match decision.content {
             Content::Recorded => {}
             Content::Argument => history.set_value(row, history.value_column()[row - 1]),
@@ -130,141 +130,43 @@ pub(super) fn apply(
     open
 }
 
-/// The least precise signal comes first.
-fn signals<'a>(ending: &'a Ending, operation: &str, layout: &Layout) -> Signals<'a> {
-    let values = ending.signals.iter();
-    let mut signals: Signals = values
-        .filter_map(|(field, value)| Signal::new(layout, operation, *field, value))
-        .collect();
-    signals.sort_by_key(Signal::precision);
-    signals
-}
-
-impl<'a> Usage<'a> {
-    fn of<'s, 'v: 's>(
-        layout: &'a Layout,
-        kinds: &'a [Kind],
-        endings: impl Iterator<Item = (&'v Ending, &'s Signals<'v>)>,
-    ) -> Self {
-        let mut usage = Usage {
-            layout,
-            kinds,
-            affirmed: HashSet::new(),
-            receipts: HashSet::new(),
-            fillers: HashSet::new(),
-            sentinels: Vec::new(),
-            has_answer: vec![false; kinds.len()],
-            has_output: vec![false; kinds.len()],
-            has_null_error: false,
-            has_new_versions: false,
-            has_mismatch: vec![false; kinds.len()],
-        };
-        for (Ending { shape, .. }, signals) in endings {
-            let f = usize::from(shape.f);
-            for signal in signals {
-                let is_alone = || signals.iter().all(|it| it.is_ok() || it.is_sentinel());
-                if signal.is_sentinel()
-                    && signal.source == Source::Stated
-                    && is_alone()
-                    && !usage.sentinels.contains(signal.value)
-                {
-                    usage.sentinels.push(signal.value.clone());
-                }
-                if signal.is_ok() {
-                    usage.affirmed.insert((shape.f, signal.field));
-                }
-                if signal.outcomes.intersects(Outcomes::OK) && kinds[f] != Kind::Read {
-                    usage.receipts.insert(signal.field);
-                }
-                let is_meaningless = usage.has_read(*shape)
-                    || (signal.role == Role::Found && kinds[f] == Kind::Other);
-                if is_meaningless && Cell::of(signal.value).is_zero() {
-                    usage.fillers.insert(signal.field);
-                }
-            }
-            usage.has_mismatch[f] |= shape.answer == Answer::False
-                || signals.iter().any(|it| it.outcomes == Outcomes::MISMATCH);
-            let may_be_ok =
-                |it: &Signal| it.outcomes.intersects(Outcomes::OK) || usage.is_condition(it);
-            if shape.has_end && signals.iter().all(may_be_ok) {
-                usage.has_answer[f] |= matches!(shape.answer, Answer::Data | Answer::False);
-                usage.has_output[f] |= shape.has_output;
-                usage.has_new_versions |= shape.has_version && kinds[f] != Kind::Read;
-                usage.has_null_error |= signals.iter().all(|it| it.role != Role::Error);
-            }
-        }
-        usage
+impl<'a> Decider<'a> {
+    fn find(&self, is_wanted: impl Fn(&Signal<'a>) -> bool) -> Option<Signal<'a>> {
+        self.signals.iter().copied().find(is_wanted)
     }
 
-    fn kind(&self, shape: Shape) -> Kind {
-        self.kinds[usize::from(shape.f)]
+    fn has(&self, is_wanted: impl Fn(&Signal<'a>) -> bool) -> bool {
+        self.signals.iter().any(is_wanted)
     }
 
-    fn has_read(&self, shape: Shape) -> bool {
-        self.kind(shape) == Kind::Read && shape.answer == Answer::Data
-    }
-
-    /// True for a flag that only counts if the operation was answered.
-    fn is_condition(&self, signal: &Signal) -> bool {
-        let is_flag = matches!(signal.role, Role::Applied | Role::Found)
-            || (signal.role == Role::Ok && self.layout.is_nested);
-        is_flag && Cell::of(signal.value).boolean().is_some()
-    }
-
-    fn answer_field(&self, of_reads: bool) -> String {
-        let mut functions = self.kinds.iter().zip(&self.has_output);
-        let has_output = functions.any(|(kind, has)| *has && (*kind == Kind::Read) == of_reads);
-        let role = if has_output {
-            Role::Output
-        } else {
-            Role::Value
-        };
-        self.layout.field(role).unwrap_or(role.name()).to_owned()
-    }
-
-    fn require_answers(&self) -> Result<(), Unexpected> {
-        let has_flag = |f| {
-            let mut fields = self.affirmed.iter().filter(|it| it.0 == f);
-            fields.any(|it| matches!(self.layout.roles[it.1], Some(Role::Applied | Role::Ok)))
-        };
-        let mut functions = self.kinds.iter().zip(0..);
-        if self.layout.has_rows
-            && self.layout.field(Role::Output).is_none()
-            && functions.any(|(kind, f)| *kind == Kind::Exchange && !has_flag(f))
-        {
-            let what = "the answers of operations that also have an argument";
-            return Err(self.layout.lacks(what, "output=NAME"));
-        }
-        Ok(())
+    /// True if a field says of some operation of this name that it succeeded.
+    fn is_usual(&self, field: usize) -> bool {
+        self.usage.affirmed.contains_key(&(self.shape.f, field))
     }
 
     /// The sign of trouble that decides the outcome, with all outcomes that the record allows.
-    fn trouble<'v>(&self, shape: Shape, signals: &[Signal<'v>]) -> Option<Signal<'v>> {
-        let mut troubles = signals
-            .iter()
-            .filter(|it| !it.is_ok() && !self.is_condition(it));
+    fn trouble(&self) -> Option<Signal<'a>> {
+        let is_trouble = |it: &Signal| !it.is_ok() && !it.is_condition(self.layout);
+        let mut troubles = self.signals.iter().copied().filter(is_trouble);
         // Such an answer does not explain the trouble that another field reports.
         let is_blank = |it: &Signal| {
-            it.is_sentinel()
-                && (self.sentinels.contains(it.value)
-                    || it.value.as_i64().is_some_and(|it| it <= 0))
+            let is_small = it.value.as_i64().is_some_and(|it| it <= 0);
+            it.is_sentinel() && (is_small || self.usage.sentinels.contains(&it.value))
         };
-        let telling = troubles.clone().copied().filter(|it| !is_blank(it));
-        let mut trouble = telling
-            .reduce(Signal::refined_by)
-            .or_else(|| troubles.clone().next().copied())?;
+        let telling = troubles.clone().filter(|it| !is_blank(it));
+        let joined = telling.reduce(Signal::refined_by);
+        let mut trouble = joined.or(self.find(is_trouble))?;
         if trouble.source != Source::Usual {
             return Some(trouble);
         }
-        let is_answer = trouble.outcomes.is_within(Outcomes::REFUSED) && !self.has_read(shape);
+        let is_answer = trouble.outcomes.is_within(Outcomes::REFUSED) && !self.shape.has_read();
         // `"timeout": 1` may be a time limit.
         let may_be_limit = *trouble.value == 1
             && is_one_of(&self.layout.names[trouble.field], "timeout")
             && !self.layout.mapping.has_by_flag(Role::Unknown)
-            && self.affirmed.iter().all(|it| it.1 != trouble.field);
-        if (may_be_limit && troubles.clone().count() == 1)
-            || (!is_answer && signals.iter().any(Signal::affirms))
-        {
+            && self.usage.affirmed.keys().all(|it| it.1 != trouble.field)
+            && troubles.clone().count() == 1;
+        if may_be_limit || (!is_answer && self.has(Signal::affirms)) {
             trouble.outcomes = trouble.outcomes | Outcomes::OK;
         } else if troubles.all(|it| it.field == trouble.field || it.source == Source::Generic)
             && matches!(trouble.role, Role::Status | Role::Error)
@@ -272,195 +174,133 @@ impl<'a> Usage<'a> {
         {
             trouble.outcomes = Outcomes::UNKNOWN;
         }
-        if trouble.outcomes == Outcomes::ABSENT && self.kind(shape) == Kind::Cas {
+        if trouble.outcomes == Outcomes::ABSENT && self.shape.kind == Kind::Cas {
             trouble.outcomes = Outcomes::FAIL | Outcomes::MISMATCH;
         }
         Some(trouble)
     }
 
     /// The flag that says whether the operation found a value, or whether its condition held.
-    fn condition<'v>(&self, shape: Shape, signals: &[Signal<'v>]) -> Option<Signal<'v>> {
-        let kind = self.kind(shape);
-        let find = |role| {
-            signals
-                .iter()
-                .find(|it| it.role == role && self.is_condition(it))
-        };
+    fn condition(&self) -> Option<Signal<'a>> {
+        let kind = self.shape.kind;
+        let find = |role| self.find(|it| it.role == role && it.is_condition(self.layout));
         let found = find(Role::Found).filter(|_| matches!(kind, Kind::Read | Kind::Delete));
-        let Some(&(mut flag)) = found.or(find(Role::Applied)).or(find(Role::Ok)) else {
+        let Some(flag) = found.or(find(Role::Applied)).or(find(Role::Ok)) else {
             // A `cas` that has found nothing succeeds only if it expects nothing.
-            let is_used = |it: &&Signal| {
-                kind == Kind::Cas && !it.is_ok() && self.affirmed.contains(&(shape.f, it.field))
-            };
-            let flag = *find(Role::Found).filter(is_used)?;
-            let outcomes = if flag.is_stated() {
-                flag.outcomes
-            } else {
-                Outcomes::OK | Outcomes::MISMATCH
-            };
-            return Some(Signal { outcomes, ..flag });
+            let flag = find(Role::Found).filter(|it| kind == Kind::Cas && !it.is_ok())?;
+            let outcomes = Outcomes::OK | Outcomes::MISMATCH;
+            return self.is_usual(flag.field).then(|| flag.by_default(outcomes));
         };
+        let found_nothing =
+            kind == Kind::Read && flag.role == Role::Found && !self.shape.has_read();
         if flag.is_ok() {
-            let is_answer =
-                (flag.role != Role::Ok || kind.is_conditional()) && !Cell::of(flag.value).is_zero();
-            return is_answer.then_some(flag);
+            let may_answer = flag.role != Role::Ok || kind.is_conditional();
+            (may_answer && !Cell::of(flag.value).is_zero()).then_some(flag)
+        } else if kind.is_conditional() {
+            Some(flag.by_default(Outcomes::MISMATCH))
+        } else if found_nothing || self.is_usual(flag.field) {
+            Some(flag)
+        } else if flag.role == Role::Ok || self.usage.fillers.contains(&flag.field) {
+            None
+        } else {
+            Some(flag.by_default(flag.outcomes | Outcomes::OK))
         }
-        if kind.is_conditional() {
-            if !flag.is_stated() {
-                flag.outcomes = Outcomes::MISMATCH;
-            }
-            return Some(flag);
-        }
-        let found_nothing = kind == Kind::Read && flag.role == Role::Found && !self.has_read(shape);
-        if found_nothing || self.affirmed.contains(&(shape.f, flag.field)) {
-            return Some(flag);
-        }
-        if flag.role == Role::Ok || self.fillers.contains(&flag.field) {
-            return None;
-        }
-        if !flag.is_stated() {
-            flag.outcomes = flag.outcomes | Outcomes::OK;
-        }
-        Some(flag)
     }
 
-    /// A value such as a count of rows means something else in each operation. If its meaning does not fit this one, returns
-    /// the name under which the mapping can say more, and the possible outcomes.
-    fn misfit(
-        &self,
-        history: &History,
-        shape: Shape,
-        signal: &Signal,
-    ) -> Option<(String, Outcomes)> {
-        let outcomes = match (signal.outcomes, self.kind(shape)) {
+    /// A value such as a count of rows means something else in each operation. If its meaning does not fit this one, and the mapping
+    /// gives it none for this one, returns the possible outcomes.
+    fn misfit(&self, signal: Signal) -> Option<Outcomes> {
+        use Role::{Error, Outcome, Output, Status, Type};
+        let outcomes = match (signal.outcomes, self.shape.kind, signal.role) {
             // Other operations leave such a field empty too.
-            (Outcomes::ANY, _)
-                if signal.value.is_null()
-                    && matches!(signal.role, Role::Outcome | Role::Output) =>
-            {
-                Outcomes::ANY
-            }
+            (Outcomes::ANY, _, Outcome | Output) if signal.value.is_null() => Outcomes::ANY,
             // A write's 404 may be about its key, or about its table.
-            (Outcomes::ABSENT, Kind::Other)
-                if matches!(
-                    signal.role,
-                    Role::Status | Role::Error | Role::Type | Role::Output
-                ) =>
-            {
+            (Outcomes::ABSENT, Kind::Other, Status | Error | Type | Output) => {
                 Outcomes::ABSENT | Outcomes::FAIL
             }
             _ if !signal.is_stated() => return None,
-            (Outcomes::MISMATCH, Kind::Read | Kind::Delete) => Outcomes::ABSENT | Outcomes::FAIL,
+            (Outcomes::MISMATCH, Kind::Read | Kind::Delete, _) => Outcomes::ABSENT | Outcomes::FAIL,
             // An upsert finds no value, and writes one.
-            (Outcomes::ABSENT | Outcomes::MISMATCH, Kind::Other)
-                if signal.role == Role::Outcome =>
-            {
+            (Outcomes::ABSENT | Outcomes::MISMATCH, Kind::Other, Outcome) => {
                 Outcomes::OK | Outcomes::FAIL | signal.outcomes.without(Outcomes::MISMATCH)
             }
             _ => return None,
         };
-        let (field, operation) = (
-            &self.layout.names[signal.field],
-            &history.functions()[usize::from(shape.f)],
-        );
-        let own = self
-            .layout
-            .mapping
-            .scoped_entry(field, operation, &Cell::of(signal.value));
-        own.is_none().then(|| (scoped(field, operation), outcomes))
+        (!self.has_own_entry(signal.field, &Cell::of(signal.value))).then_some(outcomes)
     }
 
-    fn decide(
-        &self,
-        history: &mut History,
-        ending: &Ending,
-        mut signals: Signals,
-    ) -> Result<Decision, Unexpected> {
-        let shape = ending.shape;
-        let error = signals
-            .iter()
-            .rfind(|it| it.role == Role::Error && !it.is_ok())
-            .copied();
-        let type_ = signals.iter().find(|it| it.is_jepsens_type()).copied();
+    /// True if the mapping says what a value means in this very operation.
+    fn has_own_entry(&self, field: usize, value: &Cell) -> bool {
+        let (mapping, name) = (&self.layout.mapping, &self.layout.names[field]);
+        mapping.scoped_entry(name, self.operation, value).is_some()
+    }
+
+    fn decide(mut self, history: &mut History, first_row: usize) -> Result<Decision> {
+        let is_error = |it: &Signal| it.role == Role::Error && !it.is_ok();
+        let error = self.signals.iter().copied().rfind(is_error);
+        let type_ = self.find(Signal::is_jepsens_type);
         if let Some(type_) = type_ {
             // Jepsen's errors are only remarks.
-            signals.retain(|it| {
+            self.signals.retain(|it| {
                 it.is_stated()
                     || matches!(it.role, Role::Type | Role::Unknown)
                     || (type_.is_ok() && !matches!(it.role, Role::Error | Role::Output))
             });
         }
-        let trouble = self.trouble(shape, &signals);
-        let condition = self.condition(shape, &signals);
+        let (shape, trouble, condition) = (self.shape, self.trouble(), self.condition());
         let refusal = condition.filter(|it| !it.is_ok());
-        let operation = &history.functions()[usize::from(shape.f)];
-        let omission = || {
-            self.omission(shape, operation, &signals)
-                .filter(|it| type_.is_none() || it.is_stated())
-        };
+        let counts = |omission: &Signal| type_.is_none() || omission.is_stated();
+        let omission = || self.omission().filter(counts);
         let decisive = trouble.or(refusal).or_else(omission);
         let mut outcomes = decisive.map_or(Outcomes::OK, |it| it.outcomes);
         if let Some(flag) = refusal.filter(|_| outcomes.intersects(Outcomes::OK)) {
             outcomes = outcomes.without(Outcomes::OK) | flag.outcomes;
         }
-        let unfit = decisive.and_then(|it| self.misfit(history, shape, &it));
-        outcomes = unfit.as_ref().map_or(outcomes, |it| it.1);
-        let is_affirmed = signals.iter().any(Signal::affirms);
+        let misfit = decisive.and_then(|it| self.misfit(it));
+        outcomes = misfit.unwrap_or(outcomes);
         if !shape.has_end {
-            let claims_success = signals
-                .iter()
-                .any(|it| it.is_ok() && matches!(it.role, Role::Type | Role::Status));
-            if trouble.map_or(claims_success, |it| {
-                it.outcomes.is_within(Outcomes::REFUSED)
-            }) {
-                let place = history.place(ending.first_row);
+            let is_success =
+                self.has(|it| it.is_ok() && matches!(it.role, Role::Type | Role::Status));
+            if trouble.map_or(is_success, |it| it.outcomes.is_within(Outcomes::REFUSED)) {
+                let place = history.place(first_row);
                 let what = format!("the end of an operation that has an answer ({place})");
                 return Err(self.layout.lacks(&what, "end=NAME"));
-            }
-            if trouble.is_none_or(|it| it.outcomes != Outcomes::FAIL) {
+            } else if trouble.is_none_or(|it| it.outcomes != Outcomes::FAIL) {
                 outcomes = Outcomes::UNKNOWN;
             }
         }
-        let face_value = if outcomes.is_single() {
-            outcomes
-        } else if outcomes.intersects(Outcomes::OK) && (trouble.is_none() || is_affirmed) {
-            Outcomes::OK
-        } else if outcomes.is_within(Outcomes::NO_EFFECT)
-            || signals.iter().any(|it| it.outcomes == Outcomes::FAIL)
-        {
-            Outcomes::FAIL
-        } else {
-            Outcomes::UNKNOWN
+        let is_affirmed = self.has(Signal::affirms);
+        let face_value = match outcomes {
+            only if only.is_single() => only,
+            all if all.intersects(Outcomes::OK) && (trouble.is_none() || is_affirmed) => {
+                Outcomes::OK
+            }
+            all if all.is_within(Outcomes::NO_EFFECT) => Outcomes::FAIL,
+            _ if self.has(|it| it.outcomes == Outcomes::FAIL) => Outcomes::FAIL,
+            _ => Outcomes::UNKNOWN,
         };
         let is_flag = trouble.is_none() && refusal.is_some_and(|it| !it.is_stated());
-        let reason = error
-            .or(decisive.filter(|it| face_value == Outcomes::UNKNOWN && !it.is_jepsens_type()));
-        let mut decision = self.record(history, shape, (face_value, is_flag), reason);
+        let reason = decisive.filter(|it| face_value == Outcomes::UNKNOWN && !it.is_jepsens_type());
+        let mut decision = self.record(history, face_value, is_flag, error.or(reason));
         if outcomes.intersects(Outcomes::OK) {
-            let holds = condition.is_some_and(|it| it.is_ok());
-            decision.content = self.answer(history, shape, &signals, holds);
+            decision.content = self.answer(history, condition.is_some_and(|it| it.is_ok()));
         }
         if let Some(signal) = decisive.filter(|_| !outcomes.is_single()) {
-            let field = unfit.map_or_else(|| self.layout.names[signal.field].clone(), |it| it.0);
+            let field = &self.layout.names[signal.field];
+            let field = misfit.map_or_else(|| field.clone(), |_| scoped(field, self.operation));
             let value = Cell::of(signal.value).name().into_owned();
-            decision.question = Some(history.add_subject(Subject::Value(field, value, outcomes)));
+            decision.subject = Some(history.add_subject(Subject::Value(field, value, outcomes)));
         }
+        let is_vague = |it: Signal| it.source == Source::Generic || outcomes == Outcomes::FAIL;
         decision.basis = match decisive {
-            _ if type_.is_some() || !shape.has_end || decision.question.is_some() => Basis::Settled,
+            _ if type_.is_some() || !shape.has_end || decision.subject.is_some() => Basis::Settled,
             None if condition.is_some() || shape.answer == Answer::False => Basis::Settled,
             // An event's type only says that it is an answer.
-            None if is_affirmed
-                || signals
-                    .iter()
-                    .any(|it| it.is_stated() && it.role != Role::Type) =>
-            {
+            None if is_affirmed || self.has(|it| it.is_stated() && it.role != Role::Type) => {
                 Basis::Affirmed
             }
             None => Basis::Assumed,
-            Some(it) if it.is_stated() || error.is_some() => Basis::Settled,
-            Some(it) if it.source == Source::Generic || outcomes == Outcomes::FAIL => {
-                Basis::Unexplained
-            }
+            Some(it) if is_vague(it) && !it.is_stated() && error.is_none() => Basis::Unexplained,
             Some(_) => Basis::Settled,
         };
         Ok(decision)
@@ -470,12 +310,11 @@ impl<'a> Usage<'a> {
     fn record(
         &self,
         history: &mut History,
-        shape: Shape,
-        (outcome, is_flag): (Outcomes, bool),
+        outcome: Outcomes,
+        is_flag: bool,
         reason: Option<Signal>,
     ) -> Decision {
-        let values = history.values_mut();
-        let kind = self.kind(shape);
+        let (values, shape, kind) = (history.values_mut(), self.shape, self.shape.kind);
         let is_refused = outcome.is_within(Outcomes::REFUSED);
         let is_answer = match kind {
             _ if is_flag => is_refused,
@@ -496,24 +335,20 @@ impl<'a> Usage<'a> {
             _ if self.layout.has_rows && !has_results => Content::Argument,
             _ => Content::Recorded,
         };
+        let is_mismatch = outcome == Outcomes::MISMATCH || (is_refused && kind == Kind::Cas);
         let error = match reason {
             _ if type_ == Type::Ok => None,
-            _ if outcome == Outcomes::MISMATCH || (is_refused && kind == Kind::Cas) => {
-                Some(values.string("mismatch"))
-            }
+            _ if is_mismatch => Some("mismatch".into()),
             Some(it) if it.role == Role::Error || it.value.is_string() => {
-                Some(values.string(&Cell::of(it.value).name()))
+                Some(Cell::of(it.value).name())
             }
-            Some(it) => {
-                Some(values.string(&format!("{} {}", self.layout.names[it.field], it.value)))
-            }
-            None => None,
+            other => other.map(|it| format!("{} {}", self.layout.names[it.field], it.value).into()),
         };
         Decision {
             type_,
             content,
-            error,
-            question: None,
+            error: error.map(|it| values.string(&it)),
+            subject: None,
             basis: Basis::Settled,
             is_refused: is_refused || shape.answer == Answer::False,
             refusal: (is_refused && kind == Kind::Other && !is_answer).then_some(outcome),
@@ -521,33 +356,24 @@ impl<'a> Usage<'a> {
     }
 
     /// The answer of an operation that succeeded. `holds` is true if a flag says that its condition held.
-    fn answer(
-        &self,
-        history: &mut History,
-        shape: Shape,
-        signals: &[Signal],
-        holds: bool,
-    ) -> Content {
-        let f = usize::from(shape.f);
-        let kind = self.kind(shape);
-        let declared = signals
-            .iter()
-            .find(|it| it.is_ok() && matches!(it.role, Role::Output | Role::Value));
-        if holds && kind != Kind::Read && shape.answer != Answer::Data {
+    fn answer(&self, history: &mut History, holds: bool) -> Content {
+        let (shape, others) = (self.shape, self.usage.functions[usize::from(self.shape.f)]);
+        let declared = self.find(|it| it.is_ok() && matches!(it.role, Role::Output | Role::Value));
+        if holds && shape.kind != Kind::Read && shape.answer != Answer::Data {
             return Content::Is(history.values_mut().intern(&true.into()));
-        }
-        let is_null = if matches!(kind, Kind::Read | Kind::Exchange) {
+        } else if matches!(shape.kind, Kind::Read | Kind::Exchange) {
             let answer = declared.map(|it| Cell::of(it.value).name().into_owned());
             history.origin_mut().plain_answers.extend(answer);
+        }
+        let null = Content::Is(ValueId::NULL);
+        match shape.kind {
             // If some reads answer in `output`, all do.
-            kind == Kind::Read && self.has_output[f] && !shape.has_output
-        } else {
-            declared.is_some() || (shape.answer == Answer::Unset && !self.has_answer[f])
-        };
-        if is_null {
-            Content::Is(ValueId::NULL)
-        } else {
-            Content::Recorded
+            Kind::Read if others.has_output && !shape.has_output => null,
+            Kind::Read | Kind::Exchange => Content::Recorded,
+            _ if declared.is_some() || (shape.answer == Answer::Unset && !others.has_answer) => {
+                null
+            }
+            _ => Content::Recorded,
         }
     }
 }
