@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::state_space::TimedOp;
+use crate::history::mapping::Kind;
 use crate::history::operation::{Moment, abridged, attribution};
 use crate::history::{Call, Calls, History, Op, Outcome, Type};
 
@@ -51,11 +52,13 @@ impl Described {
             if invocation.value.is_null() || answer != argument {
                 text = format!("{text} → {answer}");
             }
-            if !value.is_null()
+            let is_cleared = call
+                .completion()
+                .is_some_and(|it| history.row(it).value.is_null());
+            if is_cleared
+                && !value.is_null()
                 && *value != ""
-                && call
-                    .completion()
-                    .is_some_and(|it| history.row(it).value.is_null())
+                && Kind::of(&invocation.f) == Kind::Read
             {
                 text.push_str(" (taken as no value)");
             }

@@ -162,8 +162,7 @@ fn with_string_values(history: &History, empty: &Value) -> History {
         text if text.is_empty() => empty.clone(),
         text => text.into(),
     };
-    let (recorded, mut history) = (history, history.clone());
-    history.set_derived_from(recorded);
+    let mut history = history.derived();
     for row in 0..history.len() {
         let op = history.row(row);
         if op.process == Process::Nemesis {

@@ -52,20 +52,21 @@ pub(super) fn check(history: &History, model: &Model, check: Check) -> Report {
             && !answered_writes(history, model).is_empty()
     };
     let reason = match (meaning, no.is_empty()) {
+        (_, true) if yes.is_empty() => return check(history, true),
         (Some(Answers::Ignored), false) if is_for_others() => Some(
             "the verdict depends on whether the answers to deletes are ignored too: under `answers` in a mapping, write \
              `delete: existed` or `delete: ignored`",
         ),
         (Some(Answers::Ignored), _) => None,
-        (_, true) if !yes.is_empty() => Some(
+        (_, true) => Some(
             "every delete answers true, and the verdict depends on whether that means that the key existed: use --answers \
              existed, or --answers ignored",
         ),
         _ => return check(history, true),
     };
-    let mut plain = Cow::Borrowed(history);
+    let mut plain = history.derived();
     for row in yes.into_iter().chain(no) {
-        plain.to_mut().set_value(row, ValueId::NULL);
+        plain.set_value(row, ValueId::NULL);
     }
     let report = check(&plain, true);
     let Some(reason) = reason.filter(|_| report.verdict == Verdict::Valid) else {
@@ -299,7 +300,7 @@ fn all_writes(history: &History, model: &Model, is_wanted: &dyn Fn(usize) -> boo
 
 /// The history in which these writes repeat their arguments.
 fn without_answers<'a>(history: &History, writes: impl IntoIterator<Item = &'a Writes>) -> History {
-    let mut plain = history.clone();
+    let mut plain = history.derived();
     for call in writes.into_iter().flat_map(|it| &it.answered) {
         let argument = history.value_column()[call.invoke as usize];
         plain.set_value(call.complete as usize, argument);
@@ -313,7 +314,7 @@ fn with_meaning(history: &History, writes: &[Writes], meaning: Answers) -> Resul
     let example = |it: &Writes| it.answered.first().copied().unwrap_or(it.calls[0]);
     let reading = |it: &Writes| it.operation.reading(meaning).ok_or_else(|| example(it));
     let readings: Vec<_> = writes.iter().map(reading).collect::<Result<_, _>>()?;
-    let mut read = history.clone();
+    let mut read = history.derived();
     for (it, reading) in writes.iter().zip(readings) {
         read.rename_function(it.function, reading.f);
         for &call in &it.calls {

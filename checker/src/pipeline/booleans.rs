@@ -22,13 +22,15 @@ pub(super) fn spell_out(model: &Model, history: &mut Cow<History>) {
     if !is_meant.contains(&true) {
         return;
     }
-    for row in history.rows_of(Type::Ok).collect::<Vec<_>>() {
+    let mut spelt = history.derived();
+    for row in history.rows_of(Type::Ok) {
         if is_meant[history.function_of(row)]
             && let Some(truth) = truth(&history.text(history.row(row).value))
         {
-            history.to_mut().replace_value(row, &truth.into());
+            spelt.replace_value(row, &truth.into());
         }
     }
+    *history = Cow::Owned(spelt);
 }
 
 /// True if an answer says that its operation took effect. 0 is success in C and false in SQL, and another
@@ -65,6 +67,7 @@ pub(super) fn fail_refused(model: &Model, history: &mut Cow<History>) {
         true
     });
     failed.extent = history.extent;
+    failed.set_derived_from(history);
     *history = Cow::Owned(failed);
 }
 

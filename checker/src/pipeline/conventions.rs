@@ -87,8 +87,7 @@ pub(super) fn with_numbers(history: &History) -> History {
             other => other,
         }
     }
-    let mut converted = history.clone();
-    converted.set_derived_from(history);
+    let mut converted = history.derived();
     converted.origin_mut().stated.has_numbers_as_text = true;
     for row in 0..history.len() {
         converted.replace_value(row, &convert(history.value_at(row)));
@@ -127,8 +126,7 @@ fn fill_in_counters(model: &Model, history: &mut Cow<History>) {
     if !is_read.contains(&true) || !ops.any(is_empty) {
         return;
     }
-    let (mut filled, mut changed) = (History::clone(history), HashSet::new());
-    filled.set_derived_from(history);
+    let (mut filled, mut changed) = (history.derived(), HashSet::new());
     for row in history.rows_of(Type::Ok) {
         let op = history.row(row);
         if !is_read[history.function_of(row)] {

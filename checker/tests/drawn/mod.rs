@@ -2,6 +2,7 @@
 
 mod generator;
 mod orders;
+mod proofs;
 mod registers;
 mod writings;
 

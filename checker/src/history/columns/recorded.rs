@@ -25,6 +25,13 @@ impl History {
         self.recorded = Some(original.recorded.clone().unwrap_or_else(recorded));
     }
 
+    /// A copy to derive another history from.
+    pub(crate) fn derived(&self) -> History {
+        let mut copy = self.clone();
+        copy.set_derived_from(self);
+        copy
+    }
+
     /// The recorded history, and the row in it that has this op.
     fn recorded_row(&self, row: usize) -> (&History, usize) {
         let found = self
@@ -47,16 +54,14 @@ impl History {
         found.unwrap_or((self, row))
     }
 
-    /// An op with the process, the time and the value that were recorded. One that was read as another operation or with
-    /// another outcome keeps its value.
+    /// An op as it was recorded, with the key that it was checked under. One whose outcome was taken as unknown says so.
     pub(crate) fn shown_op(&self, row: usize) -> Op {
         let (history, at) = self.recorded_row(row);
-        let (mut op, recorded) = (self.op(row), history.row(at));
-        (op.process, op.time) = (recorded.process, recorded.time);
-        if (recorded.f, recorded.type_) == (&op.f, op.type_) {
-            op.value = history.values().value(recorded.value);
+        let (own, mut op) = (self.op(row), history.op(at));
+        if own.type_ == Type::Info && op.type_ != Type::Info {
+            (op.type_, op.value) = (own.type_, own.value);
         }
-        op
+        Op { key: own.key, ..op }
     }
 
     /// The recorded completion of an invocation that has none in this history, with its row in the recording.

@@ -75,7 +75,7 @@ pub(super) fn check_order(history: &History, report: &mut Report) {
     report.reason = Some(format!("stale revision: {reason}"));
     report.explanation = vec![reason];
     let rows = [newer.invoked, newer.ended, older.invoked, older.ended];
-    report.counterexample = rows.map(|row| history.op(row as usize)).to_vec();
+    report.counterexample = rows.map(|row| history.shown_op(row as usize)).to_vec();
     report.details = json!({
         "key": history.values().value(older.key),
         "cause": {"name": "stale-revision"},

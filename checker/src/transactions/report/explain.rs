@@ -212,7 +212,7 @@ impl Explainer<'_> {
         format!(
             "{} (process {}, began at {}, {end}): {}.",
             self.name(txn),
-            self.history.row(table.invoked(txn) as usize).process,
+            self.history.shown_op(table.invoked(txn) as usize).process,
             self.moment(table.invoked(txn)),
             if ops.is_empty() {
                 "only reads that are ambiguous or do not matter".to_owned()
@@ -262,7 +262,7 @@ impl Explainer<'_> {
 
     /// The index and the time of a row of the history.
     fn moment(&self, row: u32) -> String {
-        let moment = Moment::of(&self.history.op(row as usize));
+        let moment = Moment::of(&self.history.shown_op(row as usize));
         format!("op {}{}", moment.index, moment.times_until(None))
     }
 

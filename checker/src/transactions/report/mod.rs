@@ -385,7 +385,8 @@ impl Reporter<'_> {
         let mut rows: Vec<u32> = rows.filter(|&row| row != Call::OPEN).collect();
         rows.sort_unstable();
         let rows = rows.into_iter();
-        rows.map(|row| self.history.op(row as usize)).collect()
+        rows.map(|row| self.history.shown_op(row as usize))
+            .collect()
     }
 
     fn certificate(&self, level: Level, events: &[Event]) -> Value {
