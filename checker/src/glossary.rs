@@ -2,6 +2,8 @@
 
 use serde::Serialize;
 
+use crate::report::Anomaly;
+
 /// A family of anomalies, across models.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -34,6 +36,8 @@ use Kind::{
     Other, Reordering, StaleRead,
 };
 
+pub(crate) const ABORTED_READ: &str = "aborted-read";
+pub(crate) const GARBAGE_READ: &str = "garbage-read";
 pub(crate) const LOST_WRITE: &str = "lost-write";
 pub(crate) const POSSIBLE_LOSS: &str = "possible-loss";
 pub(crate) const STALE_READ: &str = "stale-read";
@@ -60,9 +64,9 @@ const NAMES: &[(&str, &str, Kind)] = &[
     ("stale-revision", "stale revision", StaleRead),
     ("non-monotonic-read", "non-monotonic read", StaleRead),
     ("own-write-unread", "read-your-writes violation", StaleRead),
-    ("aborted-read", "aborted read", AbortedRead),
+    (ABORTED_READ, "aborted read", AbortedRead),
     ("precommitted-read", "read before commit", AbortedRead),
-    ("garbage-read", "garbage read", GarbageRead),
+    (GARBAGE_READ, "garbage read", GarbageRead),
     ("unexpected", "garbage read", GarbageRead),
     ("duplicate", "duplicate", Duplicate),
     ("duplicated", "duplicate", Duplicate),
@@ -145,6 +149,17 @@ const NAMES: &[(&str, &str, Kind)] = &[
         Reordering,
     ),
 ];
+
+/// The field in the details of an aborted read that has the write.
+pub(crate) const FAILED_WRITE: &str = "failed_write";
+
+/// Like [`look_up`], but it tells the two kinds of `unexpected` apart.
+pub(crate) fn of_anomaly(anomaly: &Anomaly) -> (String, Kind) {
+    match &*anomaly.name {
+        "unexpected" if anomaly.details[FAILED_WRITE].is_string() => look_up(ABORTED_READ),
+        id => look_up(id),
+    }
+}
 
 /// The usual name of an anomaly, and its family.
 pub(crate) fn look_up(id: &str) -> (String, Kind) {

@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use crate::glossary;
 use crate::history::entry::{Entry, entries};
+use crate::history::mapping::accesses::may_have_held;
 use crate::history::{Extent, History, Outcome, Subject, ValueId};
 use crate::integer;
 use crate::model::initial::Initial;
@@ -17,6 +18,13 @@ use crate::model::survey::Survey;
 use crate::model::{Finding, Weight};
 use crate::report::{Anomaly, Report, Verdict};
 use crate::sort::Sort;
+
+/// The finding of [`Tally::found_unwritten`], which each model that calls it declares.
+pub(crate) const ABORTED_READ: Finding = Finding::violation(
+    glossary::ABORTED_READ,
+    "{+failed_write} was reported as failed, but took effect",
+)
+.plural("reads of failed writes");
 
 /// Runs a check on the operations of each key, or on all of them when there is only one object.
 /// Operations that the model does not understand are left out, and the verdict is then unknown.
@@ -36,6 +44,7 @@ pub(crate) fn check_keys(
         initial: Initial::of_keys(&options.initial, history),
         report: Report::new(options.model.name, Verdict::Valid),
         found: Vec::new(),
+        failed_writes: None,
         unusable: None,
     };
     tally.report.figures.ops = entries.len() as u64;
@@ -119,10 +128,12 @@ pub(crate) struct Tally<'a> {
     pub(crate) report: Report,
     /// Each kind of finding with its count and its first example.
     found: Vec<(&'static Finding, Anomaly)>,
+    /// By key and JSON of its value: the first write that failed. None until it is needed.
+    failed_writes: Option<HashMap<(ValueId, String), Entry<'a>>>,
     unusable: Option<String>,
 }
 
-impl Tally<'_> {
+impl<'a> Tally<'a> {
     /// Adds a finding that the model declares. The details are computed for the first of its kind
     /// only.
     pub(crate) fn found(&mut self, name: &str, entries: &[Entry], details: impl Fn() -> Value) {
@@ -157,6 +168,56 @@ impl Tally<'_> {
             details,
         };
         self.found.push((finding, anomaly));
+    }
+
+    /// Adds the finding for a read of a value that nothing can have written, given as JSON. That is an [`ABORTED_READ`] if a write of
+    /// it failed, and else the finding `name`.
+    pub(crate) fn found_unwritten(
+        &mut self,
+        name: &str,
+        read: Entry,
+        value: &str,
+        details: impl Fn() -> Value,
+    ) {
+        let key = (self.object(&read), value.to_owned());
+        let failed = self
+            .failed_writes
+            .take()
+            .unwrap_or_else(|| self.failed_writes());
+        let write = self.failed_writes.insert(failed).get(&key).copied();
+        let Some(write) = write.filter(|it| it.invoked < read.ended) else {
+            return self.add(name, &[read], &details);
+        };
+        let history = self.history;
+        self.add(glossary::ABORTED_READ, &[write, read], &|| {
+            let (op, mut details) = (history.shown_op(write.invoked as usize), details());
+            details[glossary::FAILED_WRITE] = format!("{} {}", op.f, op.value).into();
+            details
+        });
+    }
+
+    fn object(&self, entry: &Entry) -> ValueId {
+        if self.options.by_key {
+            entry.key
+        } else {
+            ValueId::NULL
+        }
+    }
+
+    /// A `cas` only counts if it can have found the value that it expects.
+    fn failed_writes(&self) -> HashMap<(ValueId, String), Entry<'a>> {
+        let may_have_held = may_have_held(self.history, &self.options.initial);
+        let mut failed = HashMap::new();
+        let entries = entries(self.history).unwrap_or_default();
+        for write in entries.into_iter().filter(|it| !it.may_have_happened()) {
+            let value = match (write.f, self.value(write.argument)) {
+                ("cas", pair) if may_have_held(write.key, &pair[0]) => pair[1].to_string(),
+                ("write" | "w" | "put" | "swap" | "add" | "enqueue", value) => value.to_string(),
+                _ => continue,
+            };
+            failed.entry((self.object(&write), value)).or_insert(write);
+        }
+        failed
     }
 
     /// Adds a finding of a search that may miss others of its kind.
@@ -239,7 +300,7 @@ impl Tally<'_> {
             && finding.weight != Weight::Remark
         {
             let mut reason = worst.explanation.concat();
-            let (name, count) = (glossary::look_up(finding.name).0, worst.count);
+            let (name, count) = (glossary::of_anomaly(worst).0, worst.count);
             let is_counted = count > 1 && self.history.extent == Extent::Whole;
             let at_least = if worst.is_minimum { "at least " } else { "" };
             let count = format!("{at_least}{}", integer::with_commas(count));

@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use ordeal_checker::findings::Kind;
 use ordeal_checker::history::{Op, Type};
 use ordeal_checker::{Model, Options, Report, Verdict, check, models};
 use rand::rngs::StdRng;
@@ -237,6 +238,54 @@ fn a_key_that_is_gone_for_good_is_a_lost_write_in_each_model() {
             "lost write",
             "{model}"
         );
+    }
+}
+
+#[test]
+fn a_read_of_a_failed_write_or_of_none_has_one_name_in_all_models() {
+    let txn = |f: &str, value: &str| format!(r#""txn","value":[["{f}","x",{value}]]"#);
+    let plain = |f: &str, value: &str| format!(r#""{f}","value":{value}"#);
+    let registers = "register kv eventual-register";
+    let collections = "set set-full set-acknowledged eventual-set";
+    for (names, write, read) in [
+        (registers, plain("write", "V"), plain("read", "V")),
+        (collections, plain("add", "V"), plain("read", "[1,V]")),
+        ("append-log", plain("append", "V"), plain("read", "[1,V]")),
+        (
+            "queue total-queue",
+            plain("enqueue", "V"),
+            plain("dequeue", "V"),
+        ),
+        ("stack", plain("push", "V"), plain("pop", "V")),
+        ("multi-register rw-register", txn("w", "V"), txn("r", "V")),
+        ("list-append", txn("append", "V"), txn("r", "[1,V]")),
+    ] {
+        let question = read.replace("[1,V]", "V").replace('V', "null");
+        for (answer, kind) in [("2", Kind::AbortedRead), ("3", Kind::GarbageRead)] {
+            let mut log = String::new();
+            for (type_, op, value) in [
+                ("invoke", &write, "1"),
+                ("ok", &write, "1"),
+                ("invoke", &write, "2"),
+                ("fail", &write, "2"),
+                ("invoke", &question, ""),
+                ("ok", &read, answer),
+            ] {
+                let op = op.replace('V', value);
+                writeln!(log, r#"{{"process":0,"type":"{type_}","f":{op}}}"#).unwrap();
+            }
+            for model in names.split(' ').map(|it| it.parse::<Model>().unwrap()) {
+                let mut regular = Options::new(model);
+                let level = "regular".parse().unwrap();
+                if model.takes_level(level) {
+                    regular.set_level(level);
+                }
+                for options in [Options::new(model), regular] {
+                    let findings = check(&read_text(&log), &options).findings();
+                    assert_eq!(findings[0].kind, kind, "{model}: {findings:#?}");
+                }
+            }
+        }
     }
 }
 

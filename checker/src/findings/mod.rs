@@ -110,7 +110,7 @@ pub struct Staleness {
 impl Finding {
     /// An anomaly as a violation. [`Report::findings`] also knows whether it is one.
     pub fn of_anomaly(anomaly: &Anomaly) -> Finding {
-        let (name, kind) = glossary::look_up(&anomaly.name);
+        let (name, kind) = glossary::of_anomaly(anomaly);
         let last_op = anomaly.ops.iter().map(|op| op.time).max();
         Finding {
             id: anomaly.name.clone(),

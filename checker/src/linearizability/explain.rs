@@ -3,19 +3,19 @@
 
 use std::time::Duration;
 
-use hashbrown::{HashMap, HashSet};
+use hashbrown::HashSet;
 use serde_json::{Value, json};
 
 use super::context::Context;
-use super::described::{Described, FAILED, line};
+use super::described::{Described, line};
 use super::diagnosis::{self, DeadEnd, Diagnosis};
 use super::evidence::Evidence;
 use super::shrink::{self, Core};
 use super::state_space::{StateSpace, TimedOp};
+use super::unwritten;
 use super::window::{self, Window};
 use crate::glossary::{LOST_WRITE, STALE_READ};
-use crate::history::mapping::accesses::may_have_held;
-use crate::history::{Call, History, Outcome};
+use crate::history::{Call, History};
 use crate::objects::register::NEVER;
 use crate::report::Report;
 use crate::sort::Sort;
@@ -148,13 +148,12 @@ pub(crate) fn explain(
     if let Some((name, count)) = lost.filter(|_| !elements.is_empty()) {
         (found.name, found.count) = (name, Some(count));
     }
-    if let [only] = &described[..]
-        && !space.is_custom()
-        && let Some(failed) = failed_source(context, only.call, elements)
+    let stuck = orders.first().map(|it| described[it.stuck as usize].call);
+    if !space.is_custom()
+        && let Some((cause, advice)) = unwritten::diagnose(context, &proof, stuck, elements)
     {
-        let (cause, advice) = explain_failed_source(history, failed);
-        (found.name, summary) = ("aborted-read", Some(cause));
-        paragraphs.push(advice);
+        (found.name, summary) = (cause.name, Some(cause.sentence));
+        paragraphs.extend(advice);
     }
     if let Some(summary) = summary {
         paragraphs.push(format!("Why: {summary}."));
@@ -280,97 +279,6 @@ fn describe_window(
         "{others} may have taken effect meanwhile. With the recorded answers no order is legal \
          either, so a wrong answer can be among them."
     ));
-}
-
-/// A failed operation whose value this operation returned, if no other operation has that value.
-/// Only the given elements of the answer are considered, or all of them if none are given.
-fn failed_source(context: &Context, reader: Call, elements: &[Value]) -> Option<Call> {
-    let (history, calls) = (context.history, context.calls);
-    let may_have_held = may_have_held(history, &context.options.initial);
-    let completion = reader.completion()?;
-    let values = history.values();
-    let answer = values.value(history.row(completion).value);
-    let observed = match elements {
-        [] => values_in(&answer),
-        elements => elements.iter().map(Value::to_string).collect(),
-    };
-    // By value: a failed operation that wrote it, and whether one that did not fail also wrote it.
-    let mut sources: HashMap<String, (Option<Call>, bool)> = HashMap::new();
-    sources.extend(observed.into_iter().map(|value| (value, (None, false))));
-    for &call in calls.iter() {
-        let row = history.row(call.invoke as usize);
-        if call.invoke as usize > completion {
-            break;
-        }
-        let writes = !matches!(row.f, "read" | "get" | "contains") && call.invoke != reader.invoke;
-        if !writes || row.key != history.row(completion).key || row.value.is_null() {
-            continue;
-        }
-        let argument = values.value(row.value);
-        let written = match &argument {
-            Value::Array(pair) if row.f == "cas" => pair.last().map(Value::to_string),
-            _ => None,
-        };
-        for value in written.map_or_else(|| values_in(&argument), |new| vec![new]) {
-            if is_part(row.f, &argument, &answer) {
-                sources.entry(value.clone()).or_default();
-            }
-            if let Some((failed, is_explained)) = sources.get_mut(&value) {
-                if call.outcome(history) == Outcome::Fail {
-                    if row.f != "cas" || may_have_held(row.key, &argument[0]) {
-                        failed.get_or_insert(call);
-                    }
-                } else {
-                    *is_explained = true;
-                }
-            }
-        }
-    }
-    let unexplained = sources
-        .into_values()
-        .filter(|(_, is_explained)| !is_explained);
-    let failed = unexplained.filter_map(|(failed, _)| failed);
-    failed.min_by_key(|call| call.invoke)
-}
-
-/// The cause in one sentence, and what to do about it.
-fn explain_failed_source(history: &History, failed: Call) -> (String, String) {
-    let text = Described::of_call(history, failed, false).text;
-    let row = failed.completion().unwrap_or_default();
-    let error = history.error(row).map(|it| format!(" ({it})"));
-    let cause = format!(
-        "{} was reported as failed{}, but took effect",
-        text.trim_end_matches(FAILED),
-        error.unwrap_or_default()
-    );
-    let advice = format!(
-        "Op {} reports a failure, so the operation must not have happened. If it only timed out, its type \
-         must be info, not fail.",
-        history.index(row)
-    );
-    (cause, advice)
-}
-
-/// The values in an argument or an answer, as text: the elements of a list, or the keys and values
-/// of a transaction.
-fn values_in(value: &Value) -> Vec<String> {
-    let element = |item: &Value| match item.as_array().map(Vec::as_slice) {
-        Some([Value::String(_), _, Value::Null]) => None,
-        Some([Value::String(_), key, value]) => Some(format!("{key} {value}")),
-        _ => Some(item.to_string()),
-    };
-    match value {
-        Value::Array(items) => items.iter().filter_map(element).collect(),
-        Value::Null => Vec::new(),
-        _ => vec![value.to_string()],
-    }
-}
-
-/// True if a string contains one that this operation put or appended.
-fn is_part(f: &str, argument: &Value, answer: &Value) -> bool {
-    let is_kv = f == "put" || f == "append";
-    let texts = argument.as_str().zip(answer.as_str());
-    is_kv && texts.is_some_and(|(part, whole)| !part.is_empty() && whole.contains(part))
 }
 
 fn order_in_words(

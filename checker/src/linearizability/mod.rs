@@ -50,6 +50,7 @@ mod shrink;
 mod state_space;
 #[cfg(test)]
 mod tests;
+mod unwritten;
 mod window;
 mod zones;
 

@@ -14,10 +14,11 @@ use serde_json::{Value, json};
 use super::replicas::{is_flagged, node_of, replica_name, replicas, require_final_reads, rivals};
 use super::{Finding, Model, Operation, Setting, register, set_full};
 use crate::blame::CULPRIT;
+use crate::glossary::GARBAGE_READ;
 use crate::history::entry::Entry;
 use crate::history::{Call, Outcome};
 use crate::model::operation::{ANY, DELETE, list};
-use crate::one_pass::{Tally, check_keys};
+use crate::one_pass::{ABORTED_READ, Tally, check_keys};
 
 /// `write` a value, `cas` it, `delete` it, `read` it. A `cas` may compare with a stale value.
 pub const REGISTER: Model = Model {
@@ -50,6 +51,7 @@ pub const SET: Model = Model {
 
 const FINDINGS: &[Finding] = &[
     Finding::violation("garbage-read", "{+what} was read as {+value} before anyone began to write that"),
+    ABORTED_READ,
     Finding::violation("duplicated", "one read has element {element} twice").plural("duplicated elements"),
     Finding::at_the_end("not-converged", "{+what} is {+value} in the final read of {replica}, and {+other} in that of {other_replica}")
         .plural("objects on which the final reads disagree"),
@@ -147,12 +149,9 @@ fn register_writes<'a>(
         let is_possible = old
             .as_ref()
             .is_none_or(|old| began.get(old).is_some_and(|it| *it < write.ended));
-        if write.is_ok() && !is_possible {
-            tally.found(
-                "garbage-read",
-                &[*write],
-                || json!({"what": "the register", "value": old}),
-            );
+        if let Some(old) = old.as_ref().filter(|_| write.is_ok() && !is_possible) {
+            let details = || json!({"what": "the register", "value": old});
+            tally.found_unwritten(GARBAGE_READ, *write, old, details);
         }
         write.is_ok() || is_possible
     });
@@ -173,11 +172,8 @@ fn check_register(tally: &mut Tally, entries: &[Entry]) {
         .collect();
     for (read, value) in reads.iter().zip(&values) {
         if began.get(value).is_none_or(|it| *it > read.ended) {
-            tally.found(
-                "garbage-read",
-                &[*read],
-                || json!({"what": object.name, "value": value}),
-            );
+            let details = || json!({"what": object.name, "value": value});
+            tally.found_unwritten(GARBAGE_READ, *read, value, details);
         }
     }
     let finals: Vec<_> = finals
@@ -233,11 +229,9 @@ fn check_set(tally: &mut Tally, entries: &[Entry]) {
                 .find(|it| it.0.f == "add")
                 .is_none_or(|it| it.0.invoked > read.ended)
             {
-                tally.found(
-                    "garbage-read",
-                    &[*read],
-                    || json!({"what": format!("element {element}"), "value": state(true)}),
-                );
+                let details =
+                    || json!({"what": format!("element {element}"), "value": state(true)});
+                tally.found_unwritten(GARBAGE_READ, *read, &element.to_string(), details);
             }
         }
     }

@@ -25,7 +25,7 @@ use super::{Finding, Model, Operation};
 use crate::history::entry::Entry;
 use crate::history::{Call, ValueId};
 use crate::model::operation::{ANY, LIST_OR_NULL, list};
-use crate::one_pass::{Tally, check_keys};
+use crate::one_pass::{ABORTED_READ, Tally, check_keys};
 use crate::report::Report;
 
 /// `add` or `remove` one element, `read` all of them.
@@ -56,7 +56,7 @@ const UNACKNOWLEDGED: &str = "lost-unacknowledged";
 const READ_AND_GONE: &str =
     "element {element} was read and is missing at the end; its add was never acknowledged";
 
-const fn findings(unacknowledged: Finding) -> [Finding; 8] {
+const fn findings(unacknowledged: Finding) -> [Finding; 9] {
     [
         Finding::at_the_end(
             "lost",
@@ -79,6 +79,8 @@ const fn findings(unacknowledged: Finding) -> [Finding; 8] {
             "element {element} was read before anyone began to add it",
         )
         .plural("unexpected elements"),
+        // Jepsen reports both kinds as unexpected.
+        ABORTED_READ.renamed("unexpected"),
         Finding::violation("duplicated", "one read has element {element} twice")
             .plural("duplicated elements"),
         Finding::remark(
@@ -178,7 +180,7 @@ fn elements<'a>(tally: &mut Tally, entries: &[Entry<'a>], reads: &[Entry]) -> Ve
             let element = place.map(|&place| &mut elements[place]);
             let details = || json!({"element": value});
             match element.filter(|it| it.began < read.ended) {
-                None => tally.found("unexpected", &[read], details),
+                None => tally.found_unwritten("unexpected", read, &value.to_string(), details),
                 Some(element) if element.seen.last() == Some(&number) => {
                     tally.found("duplicated", &[read], details);
                 }

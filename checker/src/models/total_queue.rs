@@ -16,7 +16,7 @@ use super::{Finding, Model, Operation};
 use crate::history::ValueId;
 use crate::history::entry::Entry;
 use crate::model::operation::{ANY, LIST, PURGE, list};
-use crate::one_pass::{Greatest, Tally, check_keys};
+use crate::one_pass::{ABORTED_READ, Greatest, Tally, check_keys};
 use crate::sort::Sort;
 
 /// `enqueue`, `dequeue` one item, `drain` all that are left, or `purge` them.
@@ -43,6 +43,8 @@ pub const MODEL: Model = Model {
             "item {item} came out before anyone began to enqueue it",
         )
         .plural("unexpected items"),
+        // Jepsen reports both kinds as unexpected.
+        ABORTED_READ.renamed("unexpected"),
         Finding::violation(
             "duplicated",
             "item {item} came out {taken} times, more often than it was enqueued",
@@ -150,7 +152,12 @@ fn take<'a>(
     let item = id.and_then(|id| queue.items.get_mut(&id));
     let Some(item) = item.filter(|item| item.began[0] < by.ended) else {
         let value = id.map_or_else(|| value.clone(), |id| tally.value(id));
-        return tally.found("unexpected", &[by], || json!({"item": value}));
+        return tally.found_unwritten(
+            "unexpected",
+            by,
+            &value.to_string(),
+            || json!({"item": value}),
+        );
     };
     item.taken += 1;
     item.taken_early += usize::from(Some(by.ended) < queue.purged_until);

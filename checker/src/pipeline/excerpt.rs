@@ -62,7 +62,7 @@ pub(super) fn check(
         let Some(worst) = worst.filter(|_| report.verdict == Verdict::Invalid) else {
             return unknown();
         };
-        let name = glossary::look_up(&worst.name).0;
+        let name = glossary::of_anomaly(&worst).0;
         report.reason = Some(match &worst.explanation[..] {
             [sentence] => format!("{name}: {sentence}"),
             _ => name,

@@ -18,7 +18,7 @@ use crate::model::Finding;
 use crate::model::options::{Level, Options};
 use crate::objects::cell::{Cell, Change, Condition};
 use crate::objects::{Observed, Specification};
-use crate::one_pass::{Tally, check_keys};
+use crate::one_pass::{ABORTED_READ, Tally, check_keys};
 use crate::report::Report;
 
 pub(super) const FINDINGS: &[Finding] = &[
@@ -26,6 +26,7 @@ pub(super) const FINDINGS: &[Finding] = &[
         "garbage-read",
         "{+f} saw {+value}, which nothing can have written by then",
     ),
+    ABORTED_READ,
     Finding::violation(
         STALE_READ,
         "{+f} saw {+value}, which had been replaced before it began",
@@ -158,22 +159,18 @@ fn check_register(tally: &mut Tally, entries: &[Entry]) {
             continue;
         }
         if let Some(&missed) = sweep.floors.get(&entry.invoked) {
-            let (name, writes) = match sweep.best(condition) {
-                Some(&source) => (STALE_READ, [source, missed]),
-                None => ("garbage-read", [None; 2]),
-            };
-            let proof: Vec<Entry> = writes
-                .into_iter()
-                .flatten()
-                .chain([*entry])
-                .copied()
-                .collect();
             let value = match condition {
                 Condition::Is(value) => value.to_string(),
                 Condition::IsNot(value) => format!("a value other than {value}"),
                 Condition::Any => unreachable!("the last write satisfies it"),
             };
-            tally.found(name, &proof, || json!({"f": entry.f, "value": value}));
+            let details = || json!({"f": entry.f, "value": value});
+            if let Some(&source) = sweep.best(condition) {
+                let proof = [source, missed, Some(*entry)].into_iter().flatten();
+                tally.found(STALE_READ, &proof.copied().collect::<Vec<_>>(), details);
+            } else {
+                tally.found_unwritten("garbage-read", **entry, &value, details);
+            }
             // Whoever reads its write is not wrong too.
             for other in sweep.release(access) {
                 if let Some(&floor) = sweep.floors.get(&other.entry.invoked) {
