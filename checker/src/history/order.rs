@@ -11,6 +11,8 @@
 //! Any other file keeps its order. If its times give another one, clients may have written their lines late, or
 //! their clocks may differ. That is [left open](Subject), and so is the order of ops that have the same time.
 
+use std::cell::LazyCell;
+
 use hashbrown::{HashMap, HashSet};
 
 use super::ambiguity::Subject;
@@ -182,7 +184,7 @@ pub(crate) fn with_all_overlaps(history: &History) -> Option<History> {
         sorted.time_column().to_vec(),
         sorted.process_column().to_vec(),
     );
-    let used: HashSet<u32> = processes.iter().copied().collect();
+    let used = LazyCell::new(|| processes.iter().copied().collect::<HashSet<u32>>());
     let mut unused = (0..Process::NEMESIS).filter(|it| !used.contains(it));
     let mut rows: Vec<u32> = (0..sorted.len() as u32)
         .filter(|&it| processes[it as usize] != Process::NEMESIS)

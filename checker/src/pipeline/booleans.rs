@@ -50,25 +50,16 @@ pub(super) fn fail_refused(model: &Model, history: &mut Cow<History>) {
         return;
     };
     let operations = model.operations_of(history);
-    let error = |row: usize| {
-        let op = history.row(row);
-        match operations[history.function_of(row)]?.refusal? {
-            Refusal::Fails(error) if op.type_ == Type::Ok && op.value == no => Some(error),
-            _ => None,
-        }
+    let failure = |row: usize| match operations[history.function_of(row)]?.refusal? {
+        Refusal::Fails(error) if history.row(row).type_ == Type::Ok => Some((row, error)),
+        _ => None,
     };
-    if (0..history.len()).all(|row| error(row).is_none()) {
-        return;
+    let rows = (0..history.len()).filter(|&row| history.value_column()[row] == no);
+    let failures: Vec<(usize, &str)> = rows.filter_map(failure).collect();
+    if !failures.is_empty() {
+        *history = Cow::Owned(history.derived());
+        history.to_mut().set_failed(&failures);
     }
-    let mut failed = history.rebuilt(&mut (0..history.len()), &mut |row, op| {
-        if let Some(error) = error(row) {
-            (op.type_, op.value, op.error) = (Type::Fail, Value::Null, Some(error.into()));
-        }
-        true
-    });
-    failed.extent = history.extent;
-    failed.set_derived_from(history);
-    *history = Cow::Owned(failed);
 }
 
 /// For each meaning, the line of a mapping that gives it to the answers of an operation.

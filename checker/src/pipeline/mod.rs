@@ -211,10 +211,11 @@ fn check_strictly(history: &History, options: &Options) -> Report {
 }
 
 /// True if the history may have operations that the model does not understand, judging without
-/// a scan of the ops.
+/// pairs.
 fn may_not_understand(model: &Model, history: &History) -> bool {
     let refusal = Value::Bool(false);
-    let has_false = history.values().find(&refusal).is_some();
+    let no = history.values().find(&refusal);
+    let has_false = no.is_some_and(|it| history.value_column().contains(&it));
     let rejects = |it: &Operation| it.answer.is_ignored() || !it.answer.accepts(&refusal);
     let is_refused = |f: &str| has_false && model.operation(f).is_some_and(rejects);
     history.has_function(|f| !model.understands(f) || is_refused(f))

@@ -40,7 +40,10 @@ fn lines(history: &History, report: &Report) -> Value {
     let ops = violations.flat_map(|it| &it.ops);
     let ops = ops.chain(&report.counterexample);
     let times: HashMap<u64, u64> = ops.map(|op| (op.index, op.time)).collect();
-    let is_cited = |row: &usize| times.get(&history.index(*row)) == Some(&history.row(*row).time);
+    let is_cited = |&row: &usize| {
+        let time = times.get(&history.index(row));
+        time.is_some_and(|it| *it == history.row(row).time)
+    };
     let rows = (0..history.len()).filter(is_cited);
     let entry = |row: usize| {
         let (index, (file, line)) = (history.index(row), history.line(row)?);

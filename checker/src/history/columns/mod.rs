@@ -6,6 +6,7 @@ mod origin;
 mod recorded;
 mod sparse;
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use serde_json::Value;
@@ -222,6 +223,20 @@ impl History {
             self.set_function(row, read);
             self.set_type(row, type_);
             self.set_value(row, ValueId::NULL);
+        }
+    }
+
+    /// Turns completions into failures without a value, each with its error.
+    pub(crate) fn set_failed(&mut self, failures: &[(usize, &str)]) {
+        let mut errors: BTreeMap<usize, ValueId> = self.errors().collect();
+        for &(row, error) in failures {
+            self.set_type(row, Type::Fail);
+            self.set_value(row, ValueId::NULL);
+            errors.insert(row, self.values.string(error));
+        }
+        self.error = Sparse::default();
+        for (row, error) in errors {
+            self.set_error(row, error);
         }
     }
 

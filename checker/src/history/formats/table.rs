@@ -247,6 +247,7 @@ impl Table {
                     break start;
                 }
                 Ok(true) if self.columns.is_none() => self.name_columns(&row),
+                Ok(true) if row.as_slice().trim_ascii().is_empty() => Ok(()),
                 Ok(true) => self.push(row.iter(), &mut Vec::with_capacity(row.len()), line),
                 Err(_) => Err(Unexpected::new(
                     "CSV in UTF-8 or UTF-16",
@@ -267,14 +268,15 @@ impl Table {
             let line = &text[start..end];
             let line = line.strip_suffix('\r').unwrap_or(line);
             (start, self.lines) = (end + 1, self.lines + 1);
-            let mut rest = Some(line);
-            let texts = std::iter::from_fn(|| {
-                let text = rest?;
-                let length = text.bytes().position(|it| it == delimiter);
-                rest = length.map(|it| &text[it + 1..]);
-                Some(length.map_or(text, |it| &text[..it]))
+            let mut from = 0;
+            let ends = line.bytes().enumerate().filter(|it| it.1 == delimiter);
+            let texts = ends.map(|it| it.0).chain([line.len()]).map(|end| {
+                let text = &line[from..end];
+                from = end + 1;
+                text
             });
-            if !line.is_empty() {
+            let is_blank = |byte: u8| byte == delimiter || byte.is_ascii_whitespace();
+            if !line.bytes().all(is_blank) {
                 self.push(texts, &mut cells, self.lines)
                     .map_err(|it| it.on_line(self.lines, 1))?;
             }
@@ -289,18 +291,16 @@ impl Table {
         cells: &mut Vec<(usize, Cell<'a>)>,
         line: u64,
     ) -> Result<(), Unexpected> {
-        let (columns, mut count, mut is_empty) = (self.columns.unwrap_or_default(), 0, true);
+        let (columns, mut count) = (self.columns.unwrap_or_default(), 0);
         cells.extend((cells.len()..columns).map(|it| (it, Cell::Null)));
-        for text in texts {
+        texts.for_each(|text| {
             let text = if self.is_padded { text.trim() } else { text };
             if let Some((_, cell)) = cells.get_mut(count) {
                 parse_into(cell, text, self.delimiter);
             }
-            (count, is_empty) = (count + 1, is_empty && text.trim_ascii().is_empty());
-        }
-        if is_empty {
-            return Ok(());
-        } else if count != columns {
+            count += 1;
+        });
+        if count != columns {
             if matches!(cells[0].1, Cell::Text(it) if it.starts_with("# ") || (count == 1 && it.starts_with('#')))
             {
                 return Ok(());

@@ -78,17 +78,19 @@ impl History {
 
     pub(crate) fn accesses(&self) -> impl Iterator<Item = Access> {
         let kinds = self.by_function(Kind::of);
-        self.rows().enumerate().filter_map(move |(row, op)| {
-            let kind = kinds[self.function_of(row)];
+        let tags = self.tag_column().iter().enumerate();
+        tags.filter_map(move |(row, tag)| {
+            let kind = kinds[usize::from(tag >> 2)];
             let wanted = match kind {
                 Kind::Read => Type::Ok,
                 _ => Type::Invoke,
             };
-            (op.type_ == wanted && op.process != Process::Nemesis).then_some(Access {
+            let is_wanted = tag & 3 == wanted as u16;
+            (is_wanted && self.process_column()[row] != Process::NEMESIS).then(|| Access {
                 row,
                 kind,
-                key: op.key,
-                value: op.value,
+                key: self.key_column()[row],
+                value: self.value_column()[row],
             })
         })
     }

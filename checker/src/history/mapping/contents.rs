@@ -13,6 +13,7 @@ use crate::history::steps::{as_invoked, is_transaction};
 use crate::history::{History, Type, Unexpected, ValueId};
 
 impl Layout {
+    #[inline]
     pub(super) fn argument(
         &self,
         history: &mut History,

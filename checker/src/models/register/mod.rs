@@ -12,7 +12,8 @@ use std::time::Instant;
 use serde_json::Value;
 
 use super::{Model, Operation, Setting, etcd};
-use crate::history::{Extent, History};
+use crate::history::ambiguity::Outcomes;
+use crate::history::{Extent, History, Type};
 use crate::linearizability;
 use crate::model::InitialHint;
 use crate::model::answers::{Answers, Reading};
@@ -59,7 +60,12 @@ pub const MODEL: Model = Model {
         let started = Instant::now();
         let mut report = check(history)?;
         let has_one_initial = !Initial::of_keys(&options.initial, history).is_by_key;
+        // A violation is then explained on another reading, in which that outcome is unknown.
+        let is_provisional = history.open_rows().any(|it| {
+            it.outcomes.intersects(Outcomes::UNKNOWN) && history.row(it.row).type_ != Type::Info
+        });
         if options.explain
+            && !is_provisional
             && history.extent == Extent::Whole
             && has_one_initial
             && !has_answered_deletes(history)
