@@ -7,6 +7,7 @@ use hashbrown::HashMap;
 use serde_json::{Value, json};
 
 use super::ambiguity::SUGGESTED_INITIAL;
+use super::evidence;
 use crate::history::entry::entries;
 use crate::history::mapping::accesses::{initial_values, may_have_held};
 use crate::history::{History, name};
@@ -58,7 +59,10 @@ pub(super) fn suggest(history: &History, options: &Options, mut report: Report) 
         }
     };
     if model.accepts_initial(&again.initial).is_ok() {
-        let verdict = (model.check)(history, &again).map_or(Verdict::Unknown, |it| it.verdict);
+        let verdict = (model.check)(history, &again).map_or(Verdict::Unknown, |mut it| {
+            evidence::require(&model, history, &again.initial, &mut it);
+            it.verdict
+        });
         report.details[SUGGESTED_INITIAL] = json!({"value": again.initial, "verdict": verdict});
     }
     report
