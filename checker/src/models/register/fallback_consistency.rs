@@ -112,7 +112,7 @@ impl Guarantees {
         let staleness = &self.staleness;
         let reads = if staleness.unwritten > 0 {
             let reads = count(staleness.unwritten, "read");
-            format!("{reads} returned a value before anyone began to write it")
+            format!("{reads} returned a value that no write could have stored by then")
         } else if staleness.stale == 0 {
             "every read is regular: none returned a value that a completed write had replaced"
                 .to_owned()
@@ -295,7 +295,7 @@ struct Staleness {
     longest_ns: u64,
     /// The largest number of versions that a read was behind.
     versions: u64,
-    /// The number of reads that returned a value before anyone began to write it.
+    /// The number of reads that returned a value that no write could have stored by then.
     unwritten: u64,
     /// The number of all these reads for each node that answered them, where the history names it.
     nodes: BTreeMap<String, u64>,
