@@ -68,6 +68,9 @@ fn has_keys(history: &History) -> bool {
 fn may_be_key(history: &History, options: &Options, field: &str, is_invalid: bool) -> bool {
     let (has_keys, is_named) = (has_keys(history), is_named_like_a_key(field));
     let reads_values = reads_values(options.model.name, history);
+    if !history.origin().is_free_form && history.has_only_flags(field) {
+        return false;
+    }
     if !history.origin().is_free_form && (!has_keys || !(is_named || reads_values)) {
         return !has_keys && (is_invalid || is_named) && !names_the_nodes(history, field);
     }

@@ -78,6 +78,12 @@ impl History {
         value.is_some_and(|it| !matches!(self.values.json_bytes(it), Some(b"false" | b"[]")))
     }
 
+    /// True if such a field has no value but `false`, apart from those that were not kept.
+    pub(crate) fn has_only_flags(&self, name: &str) -> bool {
+        let mut values = self.values_of_field(name);
+        values.all(|it| matches!(it.1, Value::Null | Value::Bool(false)))
+    }
+
     /// The first unrecognized field with a value that is left out when a copy is read.
     pub(in crate::history) fn field_with_large_values(&self) -> Option<&str> {
         let is_large = |id: &ValueId| {
@@ -101,17 +107,19 @@ impl History {
     }
 
     /// Records an unrecognized field of the next op. As many names are kept as a copy of any log can have.
-    /// Unless it `is_needed`, a value other than a number or a short text is only kept as null.
+    /// Unless it `is_needed`, a value other than a number, false or a short text is only kept as null.
     pub(in crate::history) fn ignore_field(&mut self, name: &str, value: &Value, is_needed: bool) {
         if self.ignored_fields.len() >= FIELDS_MAX && self.ignored_fields().all(|it| it != name) {
             return;
         }
         let field = self.add_ignored_field(name);
-        let is_short = value.is_number() || value.as_str().is_some_and(|it| it.len() <= LENGTH_MAX);
+        let is_short = value.is_number()
+            || *value == false
+            || value.as_str().is_some_and(|it| it.len() <= LENGTH_MAX);
         if is_short || (is_needed && !value.is_null()) {
             let value = self.values.intern(value);
             self.keep_value(field, self.len(), value);
-        } else if ![Value::Null, Value::Bool(false), Value::Array(Vec::new())].contains(value) {
+        } else if ![Value::Null, Value::Array(Vec::new())].contains(value) {
             self.keep_value(field, self.len(), ValueId::NULL);
         }
     }

@@ -7,7 +7,7 @@ use serde_json::Map;
 
 use super::cell::Cell;
 use super::names::{Kind, Role};
-use super::{Mapper, Mapping, Result};
+use super::{Mapper, Mapping, Result, is_explained};
 use crate::history::{History, Process, Subject, Type, Unexpected};
 
 /// True if the usual role of a field bears on the key, the values or the outcome of an op.
@@ -26,17 +26,32 @@ pub(in crate::history) fn meaningful_field(history: &History) -> Option<&str> {
     fields.find(|it| !history.origin().is_mapped && adds_meaning(history, it))
 }
 
+/// True for a field that is false or 0 only in the completions of conditional operations, of which one says `ok`.
+/// That type may only mean that there was an answer.
+pub(super) fn may_tell_refusals(history: &History, field: &str) -> bool {
+    let kinds = history.by_function(Kind::of);
+    let values = history.values_of_field(field);
+    let mut denials = values.filter(|it| it.1 == false || it.1 == 0);
+    let has_ok = denials.try_fold(false, |has_ok, (row, _)| {
+        let type_ = history.row(row).type_;
+        let is_answer = kinds[history.function_of(row)].is_conditional() && type_ != Type::Invoke;
+        is_answer.then_some(has_ok || type_ == Type::Ok)
+    });
+    has_ok == Some(true)
+}
+
 /// False also for another name of a field that the ops have, and for the `from` and `to` of anything but a `cas`.
 fn adds_meaning(history: &History, field: &str) -> bool {
     let is_cas = |row: usize| Kind::of(history.row(row).f) == Kind::Cas;
-    has_meaning(field)
-        && match Role::usual(field) {
-            Some(Role::Key) => history.key_column().iter().all(|it| it.is_null()),
-            Some(Role::Value) => history.value_column().iter().all(|it| it.is_null()),
-            Some(Role::Error) => history.errors().next().is_none(),
-            Some(Role::Old | Role::New) => history.values_of_field(field).any(|it| is_cas(it.0)),
-            _ => true,
-        }
+    match Role::usual(field) {
+        None => !is_explained(field) && may_tell_refusals(history, field),
+        _ if !has_meaning(field) => false,
+        Some(Role::Key) => history.key_column().iter().all(|it| it.is_null()),
+        Some(Role::Value) => history.value_column().iter().all(|it| it.is_null()),
+        Some(Role::Error) => history.errors().next().is_none(),
+        Some(Role::Old | Role::New) => history.values_of_field(field).any(|it| is_cas(it.0)),
+        _ => true,
+    }
 }
 
 /// The history in which all fields have their meanings. If the mapper refuses them, there is no verdict.

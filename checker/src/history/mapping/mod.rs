@@ -356,7 +356,7 @@ impl Mapper {
     fn settle_outcomes(&self, history: &mut History) -> Result<()> {
         let decisions = outcomes::decide(history, &self.endings, &self.layout)?;
         let mut open = outcomes::apply(history, &self.endings, &decisions);
-        if history.origin().is_free_form && history.unexplained_fields().next().is_some() {
+        if suspects::fields(history).next().is_some() {
             let completions = self.endings.rows.iter().map(|&(row, ending)| Completion {
                 row,
                 argument: history.value_column()[self.clients.invocation(row)],

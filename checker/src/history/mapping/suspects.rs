@@ -10,6 +10,7 @@ use hashbrown::{HashMap, HashSet};
 
 use super::cell::{Cell, truth};
 use super::frequencies::most_frequent;
+use super::jepsen::may_tell_refusals;
 use super::names::{Kind, Word};
 use super::odd_answers::without_numbers;
 use super::outcomes::Basis;
@@ -361,12 +362,18 @@ fn by_wording(history: &History, mut column: Vec<ValueId>) -> Vec<ValueId> {
     column
 }
 
+/// The unknown fields that need a look at their values. Jepsen's types leave only refusals open.
+pub(super) fn fields(history: &History) -> impl Iterator<Item = &str> {
+    let fields = history.unexplained_fields();
+    fields.filter(|it| history.origin().is_free_form || may_tell_refusals(history, it))
+}
+
 /// The values of unknown fields that may tell outcomes, each with its rows.
 pub(super) fn find(history: &History, completions: &[Completion]) -> Vec<(Subject, Vec<u32>)> {
     let sample = Proofs::of(history, &completions[..completions.len().min(SAMPLE)]);
     let proofs = LazyCell::new(|| Proofs::of(history, completions));
     let mut subjects: Vec<(Subject, Vec<u32>)> = Vec::new();
-    for field in history.unexplained_fields() {
+    for field in fields(history) {
         let column = Column {
             history,
             completions,

@@ -293,8 +293,10 @@ impl<'a> Decider<'a> {
         }
         let is_vague = |it: Signal| it.source == Source::Generic || outcomes == Outcomes::FAIL;
         decision.basis = match decisive {
-            _ if type_.is_some() || !shape.has_end || decision.subject.is_some() => Basis::Settled,
+            _ if !shape.has_end || decision.subject.is_some() => Basis::Settled,
             None if condition.is_some() || shape.answer == Answer::False => Basis::Settled,
+            None if type_.is_some() => Basis::Affirmed,
+            _ if type_.is_some() => Basis::Settled,
             // An event's type only says that it is an answer.
             None if is_affirmed || self.has(|it| it.is_stated() && it.role != Role::Type) => {
                 Basis::Affirmed
