@@ -4,6 +4,8 @@
 //! [`transactions`](crate::transactions) they do not search. A check collects its findings in a
 //! [`Tally`], as data; the model declares a message for each kind of finding.
 
+use std::cell::OnceCell;
+
 use hashbrown::HashMap;
 use serde_json::Value;
 
@@ -44,7 +46,7 @@ pub(crate) fn check_keys(
         initial: Initial::of_keys(&options.initial, history),
         report: Report::new(options.model.name, Verdict::Valid),
         found: Vec::new(),
-        failed_writes: None,
+        failed_writes: OnceCell::new(),
         unusable: None,
     };
     tally.report.figures.ops = entries.len() as u64;
@@ -128,8 +130,8 @@ pub(crate) struct Tally<'a> {
     pub(crate) report: Report,
     /// Each kind of finding with its count and its first example.
     found: Vec<(&'static Finding, Anomaly)>,
-    /// By key and JSON of its value: the first write that failed. None until it is needed.
-    failed_writes: Option<HashMap<(ValueId, String), Entry<'a>>>,
+    /// By key and JSON of its value: the first write that failed.
+    failed_writes: OnceCell<HashMap<(ValueId, String), Entry<'a>>>,
     unusable: Option<String>,
 }
 
@@ -180,11 +182,8 @@ impl<'a> Tally<'a> {
         details: impl Fn() -> Value,
     ) {
         let key = (self.object(&read), value.to_owned());
-        let failed = self
-            .failed_writes
-            .take()
-            .unwrap_or_else(|| self.failed_writes());
-        let write = self.failed_writes.insert(failed).get(&key).copied();
+        let failed = self.failed_writes.get_or_init(|| self.failed_writes());
+        let write = failed.get(&key).copied();
         let Some(write) = write.filter(|it| it.invoked < read.ended) else {
             return self.add(name, &[read], &details);
         };

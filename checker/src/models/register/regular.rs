@@ -11,7 +11,7 @@
 use hashbrown::HashMap;
 use serde_json::{Value, json};
 
-use crate::glossary::STALE_READ;
+use crate::glossary::{GARBAGE_READ, STALE_READ};
 use crate::history::entry::Entry;
 use crate::history::{History, Outcome};
 use crate::model::Finding;
@@ -169,7 +169,7 @@ fn check_register(tally: &mut Tally, entries: &[Entry]) {
                 let proof = [source, missed, Some(*entry)].into_iter().flatten();
                 tally.found(STALE_READ, &proof.copied().collect::<Vec<_>>(), details);
             } else {
-                tally.found_unwritten("garbage-read", **entry, &value, details);
+                tally.found_unwritten(GARBAGE_READ, **entry, &value, details);
             }
             // Whoever reads its write is not wrong too.
             for other in sweep.release(access) {
