@@ -21,8 +21,8 @@ fn main() {
         &output.join("shipped.rs"),
     );
     // A published crate has no other crates in it.
-    let agent = if package.join("injector").exists() {
-        &["Cargo.lock", "Cargo.toml", "harness/injector"][..]
+    let agent = if package.join("agent").exists() {
+        &["Cargo.lock", "Cargo.toml", "harness/agent"][..]
     } else {
         &[]
     };

@@ -6,7 +6,7 @@ use std::io::{self, Seek};
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
-use ordeal_injector::agent::files;
+use ordeal_agent::requests::files;
 
 /// The SHA-256 digest of `bytes`, formatted like the output of `sha256sum`.
 pub fn sha256(mut bytes: &[u8]) -> String {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-pub use ordeal_injector::agent::PATH;
+pub use ordeal_agent::requests::PATH;
 
 /// Builds the agent for another processor, and returns its file.
 pub type AgentBuilder = fn(&str) -> Result<PathBuf, String>;

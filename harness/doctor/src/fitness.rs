@@ -1,6 +1,6 @@
 //! Grades the trials that the agent makes on a host.
 
-use ordeal_injector::agent::facts::Fitness;
+use ordeal_agent::requests::facts::Fitness;
 
 use super::{Finding, Grade};
 

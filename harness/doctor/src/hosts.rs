@@ -5,12 +5,12 @@ use std::time::Instant;
 
 use anyhow::{Result, bail};
 use futures::future::join_all;
+use ordeal_agent::requests::facts::{ReadClock, SurveyAddresses, TryHost};
+use ordeal_agent::requests::faults::ShapingDevices;
 use ordeal_control::cluster::{Access, Cluster, Host, Kind};
 use ordeal_control::lock::{ClusterLock, Use};
 use ordeal_control::stderr::note;
 use ordeal_control::{Control, ControlError, Session, wall_clock};
-use ordeal_injector::agent::facts::{ReadClock, SurveyAddresses, TryHost};
-use ordeal_injector::agent::faults::ShapingDevices;
 use ordeal_runner::{Plan, Progress};
 use ordeal_system::System;
 

@@ -6,11 +6,11 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
+use ordeal_agent::requests::facts::HostAddresses;
+use ordeal_agent::requests::faults::has_netem;
 use ordeal_control::cluster::{Access, Cluster, ClusterError, Kind, lab};
 use ordeal_control::stderr::note;
 use ordeal_control::{packages, programs};
-use ordeal_injector::agent::facts::HostAddresses;
-use ordeal_injector::agent::faults::has_netem;
 use rustix::process::{Resource, getrlimit};
 
 use super::distribution::Distribution;

@@ -1,7 +1,7 @@
 //! Tries the faults of packets and messages with their own rules.
 
-use ordeal_injector::agent::facts::HostAddresses;
-use ordeal_injector::agent::faults::NetworkTrial;
+use ordeal_agent::requests::facts::HostAddresses;
+use ordeal_agent::requests::faults::NetworkTrial;
 
 use super::distribution::Distribution;
 use super::{Finding, Grade};

@@ -17,10 +17,10 @@ use std::time::Duration;
 
 use anyhow::Result;
 use futures::future::{join_all, try_join_all};
+use ordeal_agent::requests::facts::{Connect, FindFirewall, Firewall, Listen, Listeners, Reach};
 use ordeal_control::cluster::Access;
 use ordeal_control::daemon::{Daemon, State};
 use ordeal_control::{Control, Session};
-use ordeal_injector::agent::facts::{Connect, FindFirewall, Firewall, Listen, Listeners, Reach};
 
 use super::needs::Needs;
 use super::{Finding, Grade};

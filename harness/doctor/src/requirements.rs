@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use futures::future::try_join_all;
+use ordeal_agent::requests::PROGRAM_PATH;
+use ordeal_agent::requests::facts::{Equipment, SurveyEquipment};
 use ordeal_control::{Control, ControlError, Session};
-use ordeal_injector::agent::PROGRAM_PATH;
-use ordeal_injector::agent::facts::{Equipment, SurveyEquipment};
 
 use super::distribution::Distribution;
 use super::needs::Needs;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
+use ordeal_agent::requests::faults::{HostFault, Surprise};
 use ordeal_control::cluster::Kind;
 use ordeal_control::daemon::State;
-use ordeal_injector::agent::faults::{HostFault, Surprise};
 use ordeal_system::disk::{Inspection, Ownership};
 use ordeal_system::{Deployment, Node, Probes};
 use serde_json::Value;

@@ -1,9 +1,9 @@
 //! Errors of installing and healing faults. They are failures of the harness, never of the system
 //! under test.
 
+use ordeal_agent::requests::Rejection;
 use ordeal_control::ControlError;
 use ordeal_control::journal::JournalError;
-use ordeal_injector::agent::Rejection;
 
 use crate::Attempt;
 

@@ -1,6 +1,6 @@
 //! Every fault declares its [`Properties`] and implements [`FaultKind`].
 
-use ordeal_injector::agent::faults::Ability;
+use ordeal_agent::requests::faults::Ability;
 use ordeal_system::System;
 use ordeal_system::injector::Layer;
 use ordeal_yaml::units::{Jittered, Size};

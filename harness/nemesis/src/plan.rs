@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ordeal_injector::Rule;
-use ordeal_injector::agent::faults::HostFault;
+use ordeal_agent::Rule;
+use ordeal_agent::requests::faults::HostFault;
 use ordeal_system::gate::Effect;
 use ordeal_system::{Change, ChangeStep};
 

@@ -10,12 +10,12 @@
 use std::process::Stdio;
 use std::time::Duration;
 
-use ordeal_control::Session;
-use ordeal_control::cluster::{Kind, Reset};
-use ordeal_injector::agent::faults::{
+use ordeal_agent::requests::faults::{
     Ability, AskBoot, BeginReboot, CheckReboot, DescribeDisks, HostFault, PowerLoss, RestoreState,
     SaveState,
 };
+use ordeal_control::Session;
+use ordeal_control::cluster::{Kind, Reset};
 use tokio::process::Command;
 use tokio::time::{Instant, sleep, timeout};
 

@@ -1,9 +1,9 @@
 //! Healing without the harness that installed the faults, from its journal.
 
 use futures::future::join_all;
+use ordeal_agent::requests::faults::HealAll;
 use ordeal_control::journal::{Entry, Journal, Outstanding};
 use ordeal_control::{Control, ControlError};
-use ordeal_injector::agent::faults::HealAll;
 
 use super::NemesisError;
 

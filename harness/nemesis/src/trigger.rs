@@ -3,8 +3,8 @@
 //! A trigger can freeze the daemon, so it is journaled and healed like a fault.
 
 use futures::future::select_all;
-use ordeal_injector::agent::faults::HostFault;
-use ordeal_injector::{Matched, Rule, Trigger};
+use ordeal_agent::requests::faults::HostFault;
+use ordeal_agent::{Matched, Rule, Trigger};
 use rand::Rng;
 
 use super::{Action, Nemesis, NemesisError, Plan, Target};

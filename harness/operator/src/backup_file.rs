@@ -11,8 +11,8 @@ use std::io::{self, BufRead as _, BufReader, Read as _, Seek as _, SeekFrom};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
+use ordeal_agent::requests::files;
 use ordeal_control::digest::sha256;
-use ordeal_injector::agent::files;
 use serde::{Deserialize, Serialize};
 use tempfile::NamedTempFile;
 

@@ -4,8 +4,8 @@
 //! parent restarts it, because systemd could not tell a crash from a fault.
 
 use futures::future::join_all;
+use ordeal_agent::requests::operated::SetUnit;
 use ordeal_control::cluster::{Host, Kind};
-use ordeal_injector::agent::operated::SetUnit;
 use ordeal_system::{Change, ChangeStep};
 
 use super::daemons::Verb;

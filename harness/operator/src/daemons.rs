@@ -2,9 +2,9 @@
 
 use std::fmt;
 
+use ordeal_agent::requests::files::Extent;
 use ordeal_control::Session;
 use ordeal_control::daemon::{Daemon, State};
-use ordeal_injector::agent::files::Extent;
 
 /// An action on a node's daemon.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use futures::future::try_join_all;
+use ordeal_agent::requests::files::MeasureFiles;
 use ordeal_doctor::admit_system;
-use ordeal_injector::agent::files::MeasureFiles;
 use ordeal_store::exit::UsageError;
 use ordeal_system::{ClusterTrust, Deployment, Node, Probes, System};
 

@@ -3,9 +3,9 @@
 
 use anyhow::{bail, ensure};
 use futures::future::try_join_all;
+use ordeal_agent::requests::files::Extent;
 use ordeal_control::daemon::Daemon;
 use ordeal_control::{Call, Session};
-use ordeal_injector::agent::files::Extent;
 use ordeal_system::System;
 
 use super::Operator;

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use std::time::SystemTime;
 
 use futures::future::join_all;
+use ordeal_agent::requests::files::Extent;
+use ordeal_agent::requests::operated::AppendHistory;
 use ordeal_control::lock::Holder;
 use ordeal_control::{Control, secrets};
-use ordeal_injector::agent::files::Extent;
-use ordeal_injector::agent::operated::AppendHistory;
 use serde::{Deserialize, Serialize};
 
 use super::record::FOLDER;

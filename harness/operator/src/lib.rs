@@ -56,10 +56,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
+use ordeal_agent::requests::Rejection;
 use ordeal_control::cluster::{Cluster, Host};
 use ordeal_control::daemon::{Daemon, State};
 use ordeal_control::{Control, ControlError, Session};
-use ordeal_injector::agent::Rejection;
 use ordeal_system::{Deployment, Members, Node, Observation, Probes, System};
 
 use self::daemons::{DaemonState, Verb};

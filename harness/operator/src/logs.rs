@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use futures::future::{join_all, select_all};
+use ordeal_agent::requests::files::{Extent, ReadFile};
 use ordeal_control::Session;
 use ordeal_control::cluster::Host;
-use ordeal_injector::agent::files::{Extent, ReadFile};
 
 use super::identity::{Identity, Standing};
 use super::job::{Event, Job};

@@ -9,8 +9,8 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use ordeal_agent::requests::operated::SetRecord;
 use ordeal_control::{ControlError, Session};
-use ordeal_injector::agent::operated::SetRecord;
 use ordeal_system::{Node, System};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

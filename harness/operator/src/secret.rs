@@ -5,9 +5,9 @@
 
 use anyhow::Context as _;
 use futures::future::try_join_all;
+use ordeal_agent::requests::files::Extent;
 use ordeal_control::Call;
 use ordeal_control::digest::sha256;
-use ordeal_injector::agent::files::Extent;
 use ordeal_store::exit::UsageError;
 use ordeal_system::Deployment;
 

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use futures::future::try_join_all;
+use ordeal_agent::requests::facts::SurveyClusters;
 use ordeal_control::Control;
 use ordeal_control::cluster::{Cluster, Kind};
-use ordeal_injector::agent::facts::SurveyClusters;
 
 use super::Operator;
 use super::observe::discover;

@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use anyhow::{Context as _, bail, ensure};
+use ordeal_agent::requests::files::FileChange;
 use ordeal_control::cluster::Host;
 use ordeal_control::daemon::Daemon;
 use ordeal_control::{Session, digest};
-use ordeal_injector::agent::files::FileChange;
 use ordeal_system::Deployment;
 
 use super::job::{Event, Job};

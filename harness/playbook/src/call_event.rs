@@ -3,7 +3,7 @@
 use std::fmt;
 use std::num::NonZero;
 
-use ordeal_injector::{Call, Event, Pattern, Source};
+use ordeal_agent::{Call, Event, Pattern, Source};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use ordeal_injector::{Event, Pattern, Source};
+use ordeal_agent::{Event, Pattern, Source};
 use ordeal_system::injector::Layer;
 use ordeal_system::{StatusCondition, System};
 use schemars::{JsonSchema, Schema};

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
+use ordeal_agent::crash::Recording;
 use ordeal_control::Control;
-use ordeal_injector::crash::Recording;
 use ordeal_store::RunFolder;
 use ordeal_system::injector;
 

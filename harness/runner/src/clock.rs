@@ -1,7 +1,7 @@
 //! The clocks of hosts.
 
+use ordeal_agent::requests::facts::ReadClock;
 use ordeal_control::{Session, wall_clock};
-use ordeal_injector::agent::facts::ReadClock;
 
 /// How far the host's clock is ahead of ours, in milliseconds. The error is at most half of the time
 /// that the request took.

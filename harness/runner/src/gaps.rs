@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::Result;
-use ordeal_injector::agent::logs::LogDefect;
+use ordeal_agent::requests::logs::LogDefect;
 use ordeal_playbook::{Availability, Cast, FaultEntry, Until};
 use ordeal_store::verdict::{FaultRecord, Gap, GapKind};
 use ordeal_system::{Deployment, GroupRef, ProbeError, ProbeFailure};

@@ -7,9 +7,9 @@ use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context, Result};
+use ordeal_agent::crash::{self, Change, Cut, Effect, Recording, State};
+use ordeal_agent::{Call, Pattern, Source};
 use ordeal_checker::history::{Op, Process, Type, segments};
-use ordeal_injector::crash::{self, Change, Cut, Effect, Recording, State};
-use ordeal_injector::{Call, Pattern, Source};
 use ordeal_playbook::CallEvent;
 use ordeal_runner::rebuilt::Crash;
 use ordeal_runner::{Plan, calls};

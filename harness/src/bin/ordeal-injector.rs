@@ -3,5 +3,5 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    ordeal_injector::program::main()
+    ordeal_agent::program::main()
 }

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use minijinja::value::{Serde, Value};
+use ordeal_agent::Pattern;
 use ordeal_control::cluster::Host;
 use ordeal_control::names;
-use ordeal_injector::Pattern;
 use ordeal_yaml::source::Source;
 use serde::ser::SerializeStruct as _;
 use serde::{Deserialize, Serialize};

@@ -169,13 +169,13 @@ fn crates_depend_only_on_the_layers_below_them() {
     // The folder, its dependencies, and those of its tests, without the prefix `ordeal-`.
     let table = [
         ("checker", "", ""),
-        ("harness/control", "injector yaml", ""),
-        ("harness/system", "control injector sys yaml", "checker"),
-        ("harness/nemesis", "control injector system yaml", ""),
+        ("harness/control", "agent yaml", ""),
+        ("harness/system", "agent control sys yaml", "checker"),
+        ("harness/nemesis", "agent control system yaml", ""),
         ("harness/store", "checker control nemesis system yaml", ""),
         (
             "harness/playbook",
-            "checker control injector nemesis system yaml",
+            "agent checker control nemesis system yaml",
             "",
         ),
         (
@@ -185,31 +185,31 @@ fn crates_depend_only_on_the_layers_below_them() {
         ),
         (
             "harness/runner",
-            "checker control injector nemesis playbook review store system yaml",
+            "agent checker control nemesis playbook review store system yaml",
             "",
         ),
         (
             "harness/doctor",
-            "control injector nemesis runner store system",
+            "agent control nemesis runner store system",
             "",
         ),
         (
             "harness/operator",
-            "control doctor injector nemesis store system yaml",
+            "agent control doctor nemesis store system yaml",
             "",
         ),
         (
             "harness/searches",
-            "checker control doctor injector nemesis operator playbook review runner store system yaml",
+            "agent checker control doctor nemesis operator playbook review runner store system yaml",
             "",
         ),
         (
             "harness",
-            "checker control doctor injector nemesis node operator playbook review runner searches store sys system yaml",
+            "agent checker control doctor nemesis node operator playbook review runner searches store sys system yaml",
             "",
         ),
-        ("harness/injector", "sys", "injector"),
-        ("harness/injector/sys", "", ""),
+        ("harness/agent", "sys", "agent"),
+        ("harness/agent/sys", "", ""),
         ("harness/xtask", "", ""),
         ("harness/yaml", "", ""),
         ("node", "raft", "checker node"),

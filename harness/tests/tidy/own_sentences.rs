@@ -11,7 +11,7 @@ const SENTENCES: &str = "reason description description() explanation title head
     .to_string() :#}\")";
 
 /// These crates parse the output of tools.
-const NEAR_TOOLS: [&str; 5] = ["control/", "injector/", "system/", "xtask/", "yaml/"];
+const NEAR_TOOLS: [&str; 5] = ["control/", "agent/", "system/", "xtask/", "yaml/"];
 
 /// The beginnings of the paths that may have these signs, and what they read.
 const READERS: &[(&str, &str)] = &[
@@ -74,10 +74,10 @@ const HARMLESS: &[(&str, &str)] = &[
     // The stored key `PROPERTY: ANOMALY`.
     ("searches/src/sweep/outcomes.rs", r#".rsplit_once(": ""#),
     // The reply `KIND: TEXT` of the injector's protocol.
-    ("injector/src/agent/layers.rs", ".to_string().split_once("),
+    ("agent/src/requests/layers.rs", ".to_string().split_once("),
     // Single characters that a format cannot hold.
     (
-        "injector/src/agent/faults/undo.rs",
+        "agent/src/requests/faults/undo.rs",
         ".to_string().contains(",
     ),
     (
@@ -166,7 +166,7 @@ fn a_reader_is_told_from_a_search_in_other_data() {
         ),
         ("system/a.rs", "error.to_string().contains(WORD)", true),
         ("runner/a.rs", "fault.description().find(node)", true),
-        ("injector/a.rs", r#"rule.contains(" -j DROP")"#, false),
+        ("agent/a.rs", r#"rule.contains(" -j DROP")"#, false),
         ("review/a.rs", r#"file.starts_with("hunt-")"#, false),
         ("review/a.rs", "fault.targets.contains(node)", false),
     ] {

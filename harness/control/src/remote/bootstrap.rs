@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use ordeal_injector::agent::wire::READY;
-use ordeal_injector::agent::{BUILD, PATH, PROGRAM_PATH};
+use ordeal_agent::requests::wire::READY;
+use ordeal_agent::requests::{BUILD, PATH, PROGRAM_PATH};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 

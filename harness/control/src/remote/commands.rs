@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use ordeal_injector::agent::commands::{RunCommand, Termination};
+use ordeal_agent::requests::commands::{RunCommand, Termination};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufReader, duplex};
 
 use super::channel::Channel;

@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-pub use ordeal_injector::agent::daemons::{Activity, Exit, State};
-use ordeal_injector::agent::daemons::{
+pub use ordeal_agent::requests::daemons::{Activity, Exit, State};
+use ordeal_agent::requests::daemons::{
     AwaitEnd, AwaitExit, DaemonRecords, DaemonSignal, DaemonStatus, ForgetDaemon, ListDaemons,
     MeasureActivity, ReadExitOutput, RecallDaemon, RegisterDaemon, SignalDaemon, StartDaemon,
 };

@@ -7,7 +7,7 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use ordeal_injector::agent::Rejection;
+use ordeal_agent::requests::Rejection;
 
 use crate::cluster::{Access, Host, Ssh};
 

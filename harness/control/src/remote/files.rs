@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use ordeal_injector::agent::files::{
+use ordeal_agent::requests::files::{
     ChangeFile, DigestFile, Extent, FileChange, MeasureFiles, ReadFile, WriteFile,
 };
 use tokio::io::BufReader;

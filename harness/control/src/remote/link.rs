@@ -6,8 +6,8 @@ use std::io::{self, ErrorKind};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use ordeal_injector::agent::Rejection;
-use ordeal_injector::agent::wire::{
+use ordeal_agent::requests::Rejection;
+use ordeal_agent::requests::wire::{
     CHUNK_BYTES, FrameKind, HEADER_BYTES, Header, WINDOW, bad_frame, frame,
 };
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};

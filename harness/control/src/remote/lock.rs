@@ -22,8 +22,8 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use futures::future::join_all;
-use ordeal_injector::agent::locks::{HoldLock, LockMode};
-use ordeal_injector::agent::wire::FrameKind;
+use ordeal_agent::requests::locks::{HoldLock, LockMode};
+use ordeal_agent::requests::wire::FrameKind;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::task::JoinSet;

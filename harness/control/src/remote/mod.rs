@@ -2,7 +2,7 @@
 //!
 //! A [`Control`] holds a [`Session`] for each host of a cluster. Sessions use the system's `ssh`, so
 //! key agents, jump hosts and the user's configuration work. A session has one channel, to the host's
-//! [agent](ordeal_injector::agent). All commands follow these rules:
+//! [agent](ordeal_agent::requests). All commands follow these rules:
 //!
 //! - A command is a list of arguments that no shell reads, so text from a YAML file is never code.
 //! - The kind of login shell does not matter, nor what it prints.

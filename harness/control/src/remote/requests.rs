@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use ordeal_injector::agent::wire::FrameKind;
-use ordeal_injector::agent::{Effect, Rejection, Request};
+use ordeal_agent::requests::wire::FrameKind;
+use ordeal_agent::requests::{Effect, Rejection, Request};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 use tracing::debug;

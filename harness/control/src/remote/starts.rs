@@ -3,7 +3,7 @@
 //! The number of its start identifies a process. A fault reports the number of starts at its end, so no clock is
 //! needed to tell whether a process came after it.
 
-use ordeal_injector::agent::files::Extent;
+use ordeal_agent::requests::files::Extent;
 
 use super::{ControlError, Session};
 

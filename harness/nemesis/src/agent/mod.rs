@@ -3,10 +3,10 @@
 mod boots;
 mod watchdog;
 
-use ordeal_control::{ControlError, Session};
-use ordeal_injector::agent::faults::{
+use ordeal_agent::requests::faults::{
     Ability, AwaitTrigger, Counters, Heal, HostFault, Install, Remarks, Require,
 };
+use ordeal_control::{ControlError, Session};
 
 use super::NemesisError;
 pub(crate) use boots::Boots;
@@ -69,7 +69,7 @@ impl Agent<'_> {
     pub(super) async fn wait_for_trigger(
         &self,
         id: u64,
-    ) -> Result<Vec<ordeal_injector::Matched>, NemesisError> {
+    ) -> Result<Vec<ordeal_agent::Matched>, NemesisError> {
         loop {
             if let Some(event) = self
                 .session

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
+use ordeal_agent::requests::faults::{Heartbeat, Unwatch, Watch};
 use ordeal_control::cluster::Kind;
 use ordeal_control::{Control, ControlError, Session};
-use ordeal_injector::agent::faults::{Heartbeat, Unwatch, Watch};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 use tracing::warn;

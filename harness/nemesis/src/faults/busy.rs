@@ -2,7 +2,7 @@
 //!
 //! The nodes of a lab share the machine's processors, so the fault slows all of them.
 
-use ordeal_injector::agent::faults::HostFault;
+use ordeal_agent::requests::faults::HostFault;
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

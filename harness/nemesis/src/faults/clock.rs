@@ -6,8 +6,8 @@
 //! Without a virtual clock, only jumps are possible. They set the clock of a virtual machine or real
 //! host and stop its time services. Labs and containers share the machine's clock and are refused.
 
-use ordeal_injector::ClockRule;
-use ordeal_injector::agent::faults::{Ability, HostFault};
+use ordeal_agent::ClockRule;
+use ordeal_agent::requests::faults::{Ability, HostFault};
 use ordeal_system::injector::Layer;
 use ordeal_yaml::units::{Jittered, Span};
 use rand::Rng;

@@ -3,7 +3,7 @@
 //! Each node keeps the commands that heal and verify the fault, so that it is healed even if the harness
 //! dies.
 
-use ordeal_injector::agent::faults::HostFault;
+use ordeal_agent::requests::faults::HostFault;
 use ordeal_system::System;
 use ordeal_yaml::shorthand;
 use rand::Rng;

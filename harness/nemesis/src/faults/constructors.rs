@@ -1,6 +1,6 @@
 //! The faults that searches use most, with the defaults of a playbook for all other options.
 
-use ordeal_injector::MessageAction;
+use ordeal_agent::MessageAction;
 use ordeal_system::{Change, Join};
 use ordeal_yaml::units::Span;
 

@@ -10,7 +10,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use ordeal_injector::agent::faults::{DamagedFiles, FileChoice, FileDamage, HostFault};
+use ordeal_agent::requests::faults::{DamagedFiles, FileChoice, FileDamage, HostFault};
 use ordeal_system::System;
 use ordeal_yaml::units::{Jittered, Span};
 use rand::{Rng, RngExt};

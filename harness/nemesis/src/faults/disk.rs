@@ -5,7 +5,7 @@
 
 use std::num::NonZero;
 
-use ordeal_injector::{Call, DiskError, DiskRule, Pattern, Rule};
+use ordeal_agent::{Call, DiskError, DiskRule, Pattern, Rule};
 use ordeal_system::injector::Layer;
 use ordeal_yaml::units::{Jittered, Share, Span};
 use rand::Rng;

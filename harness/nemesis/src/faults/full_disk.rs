@@ -5,7 +5,7 @@
 //! Unless the data has a disk that nothing else uses, the injector's file system rejects all writes
 //! instead.
 
-use ordeal_injector::agent::faults::HostFault;
+use ordeal_agent::requests::faults::HostFault;
 use ordeal_system::injector::Layer;
 use rand::Rng;
 use schemars::JsonSchema;

@@ -3,7 +3,7 @@
 //! Creates a file in `/dev/shm`. The fault is rejected if it would leave too little for the host's other
 //! programs. In a lab, the memory is the machine's.
 
-use ordeal_injector::agent::faults::HostFault;
+use ordeal_agent::requests::faults::HostFault;
 use ordeal_yaml::units::Jittered;
 use rand::Rng;
 use schemars::JsonSchema;

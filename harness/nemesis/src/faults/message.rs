@@ -3,7 +3,7 @@
 //! A connection passes through the relay of the node that has opened it. That can be either end, so
 //! both senders and receivers get the rule.
 
-use ordeal_injector::{MessageAction, MessageRule, Rule};
+use ordeal_agent::{MessageAction, MessageRule, Rule};
 use ordeal_system::System;
 use ordeal_system::injector::Layer;
 use ordeal_yaml::units::{Jittered, Share};

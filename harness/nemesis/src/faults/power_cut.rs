@@ -6,8 +6,8 @@
 //! That needs `xfs_io` and an ext4 or xfs disk that nothing else uses. Otherwise, and for torn or
 //! reordered writes, the injector's file system undoes the writes.
 
-use ordeal_injector::Unsynced;
-use ordeal_injector::agent::faults::{Ability, HostFault, PowerLoss};
+use ordeal_agent::Unsynced;
+use ordeal_agent::requests::faults::{Ability, HostFault, PowerLoss};
 use ordeal_system::injector::Layer;
 use rand::Rng;
 use schemars::JsonSchema;

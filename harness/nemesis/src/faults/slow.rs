@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use ordeal_injector::agent::faults::HostFault;
+use ordeal_agent::requests::faults::HostFault;
 use ordeal_yaml::units::{Jittered, Share, Span};
 use rand::Rng;
 use schemars::JsonSchema;

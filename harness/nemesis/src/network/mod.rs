@@ -16,11 +16,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use futures::future::try_join_all;
+use ordeal_agent::requests::IpVersion;
+use ordeal_agent::requests::facts::{HostAddresses, SurveyAddresses, SurveySockets};
+use ordeal_agent::requests::faults::{Ability, Chains, NetworkChange, ShapingDevices};
 use ordeal_control::daemon::Daemon;
 use ordeal_control::{Control, ControlError};
-use ordeal_injector::agent::IpVersion;
-use ordeal_injector::agent::facts::{HostAddresses, SurveyAddresses, SurveySockets};
-use ordeal_injector::agent::faults::{Ability, Chains, NetworkChange, ShapingDevices};
 use tokio::sync::OnceCell;
 
 use crate::NemesisError;

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeSet;
 
-use ordeal_injector::agent::facts::{HostSockets, Protocol, Socket};
+use ordeal_agent::requests::facts::{HostSockets, Protocol, Socket};
 
 type Port = (Protocol, u16);
 

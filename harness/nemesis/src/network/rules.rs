@@ -6,8 +6,8 @@
 
 use std::net::IpAddr;
 
-use ordeal_injector::agent::IpVersion;
-use ordeal_injector::agent::faults::FORWARDED;
+use ordeal_agent::requests::IpVersion;
+use ordeal_agent::requests::faults::FORWARDED;
 
 use super::ports::ForeignPorts;
 

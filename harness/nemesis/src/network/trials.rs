@@ -2,8 +2,8 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use ordeal_injector::agent::facts::HostAddresses;
-use ordeal_injector::agent::faults::{NetworkChange, NetworkTrial};
+use ordeal_agent::requests::facts::HostAddresses;
+use ordeal_agent::requests::faults::{NetworkChange, NetworkTrial};
 
 use super::Survey;
 use super::ports::ForeignPorts;

@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, bail, ensure};
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use ordeal_agent::requests::files::{Extent, FileChange, ReadFile};
 use ordeal_control::cluster::Host;
 use ordeal_control::daemon::State;
 use ordeal_control::lock::ClusterLock;
 use ordeal_control::{Call, Session};
-use ordeal_injector::agent::files::{Extent, FileChange, ReadFile};
 use ordeal_system::BackupDefinition;
 
 use super::TIMEOUT;

@@ -1,8 +1,8 @@
 //! Runs the commands in the section `backup` of a system file.
 
 use anyhow::Context as _;
+use ordeal_agent::requests::files::FileChange;
 use ordeal_control::{Call, Session};
-use ordeal_injector::agent::files::FileChange;
 use ordeal_system::{Argument, Node, System};
 
 use super::TIMEOUT;

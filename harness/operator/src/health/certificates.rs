@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use futures::future::join_all;
+use ordeal_agent::requests::files::Extent;
 use ordeal_control::Call;
 use ordeal_control::cluster::Host;
-use ordeal_injector::agent::files::Extent;
 
 use super::{Health, HealthState};
 use crate::{Operator, raft_node};

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
+use ordeal_agent::requests::facts::{ExamineProcesses, RunningProcess};
 use ordeal_control::names::join;
-use ordeal_injector::agent::facts::{ExamineProcesses, RunningProcess};
 
 use super::{Health, HealthState};
 use crate::Operator;

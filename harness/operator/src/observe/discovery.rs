@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::future::join_all;
+use ordeal_agent::requests::facts::SurveyClusters;
+use ordeal_agent::requests::files::Extent;
 use ordeal_control::cluster::{Cluster, Kind};
 use ordeal_control::stderr::note;
 use ordeal_control::{Control, ControlError, secrets};
-use ordeal_injector::agent::facts::SurveyClusters;
-use ordeal_injector::agent::files::Extent;
 use ordeal_system::{ClusterTrust, Members, Node, Probes, System};
 use ordeal_yaml::source::Source;
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
+use ordeal_agent::requests::facts::ExamineNode;
 use ordeal_control::cluster::Host;
 use ordeal_control::daemon::State;
-use ordeal_injector::agent::facts::ExamineNode;
 
 use crate::Operator;
 use crate::identity::Standing;

@@ -1,8 +1,8 @@
 //! What only a host can tell about its node. One request asks for all of it.
 
+use ordeal_agent::requests::facts::{MeasureNode, NodeMeasures};
 use ordeal_control::cluster::Host;
 use ordeal_control::wall_clock;
-use ordeal_injector::agent::facts::{MeasureNode, NodeMeasures};
 
 use crate::Operator;
 use crate::daemons::DaemonState;

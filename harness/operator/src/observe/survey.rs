@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use anyhow::bail;
-use ordeal_injector::agent::facts::ClusterTraces;
+use ordeal_agent::requests::facts::ClusterTraces;
 use ordeal_store::exit::UsageError;
 
 use crate::raft_node::lineage_in;

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use ordeal_agent::requests::files::{self, Extent, FileChange, ListedFile, WatchFolder};
 use ordeal_control::Session;
-use ordeal_injector::agent::files::{self, Extent, FileChange, ListedFile, WatchFolder};
 use tokio::sync::watch;
 use tokio::time::sleep;
 

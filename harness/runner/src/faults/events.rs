@@ -103,7 +103,7 @@ impl Events {
                 Until::Call(call) if is_counted => Some(call.after_log().to_string()),
                 _ => None,
             };
-            let trigger = ordeal_injector::Trigger {
+            let trigger = ordeal_agent::Trigger {
                 first,
                 then,
                 freeze,
@@ -155,7 +155,7 @@ impl Events {
     /// `count` says which of several such events is meant.
     async fn arm(
         &self,
-        trigger: ordeal_injector::Trigger,
+        trigger: ordeal_agent::Trigger,
         nodes: Vec<String>,
         count: Option<String>,
     ) -> Result<Watch, NemesisError> {

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use ordeal_injector::agent::daemons::Activity;
-use ordeal_injector::agent::facts::ReadClock;
+use ordeal_agent::requests::daemons::Activity;
+use ordeal_agent::requests::facts::ReadClock;
 use ordeal_system::Node;
 use tokio::time::{sleep, timeout};
 

@@ -16,11 +16,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use futures::future::join_all;
+use ordeal_agent::crash::{Request, State, Status};
 use ordeal_checker::Verdict;
 use ordeal_checker::history::{Op, segments};
 use ordeal_control::cluster::Cluster;
 use ordeal_control::{Control, secrets};
-use ordeal_injector::crash::{Request, State, Status};
 use ordeal_store::RunFolder;
 use ordeal_store::verdict::{CRASHES, Property, RECOVERY, ServerError};
 use ordeal_system::workload::Shared;

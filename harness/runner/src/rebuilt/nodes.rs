@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, anyhow};
 use futures::future::try_join_all;
+use ordeal_agent::crash::{Launch, Request, Status};
 use ordeal_control::{Channel, Control};
-use ordeal_injector::crash::{Launch, Request, Status};
 use ordeal_store::RunFolder;
 use ordeal_system::{Deployment, injector};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};

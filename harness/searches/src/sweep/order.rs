@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 
-use ordeal_injector::Call;
+use ordeal_agent::Call;
 
 use super::points::Point;
 use crate::timeline::Timeline;

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
+use ordeal_agent::{Call, DiskError};
 use ordeal_control::cluster::Kind;
-use ordeal_injector::{Call, DiskError};
 use ordeal_nemesis::{Damage, Disk, Fault, Names, PowerCut, Strict, Target};
 use ordeal_playbook::{Cue, FaultEntry, Faults, Loaded, Playbook, Time, When};
 use ordeal_runner::Plan;

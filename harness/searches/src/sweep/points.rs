@@ -7,9 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use ordeal_agent::crash::{Cut, Survival};
+use ordeal_agent::{Call, DiskError};
 use ordeal_checker::history::Type;
-use ordeal_injector::crash::{Cut, Survival};
-use ordeal_injector::{Call, DiskError};
 use serde::{Deserialize, Serialize};
 
 use crate::call_coverage::{Cell, Harm};

@@ -1,8 +1,8 @@
 //! The calls and the answers around a crash, in their order.
 
+use ordeal_agent::Source;
+use ordeal_agent::crash::{Cut, Effect};
 use ordeal_checker::history::Type;
-use ordeal_injector::Source;
-use ordeal_injector::crash::{Cut, Effect};
 use serde::Serialize;
 
 use super::points::{Model, Point};

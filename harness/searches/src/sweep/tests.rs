@@ -1,8 +1,8 @@
 //! The states and causes of a small recording: a server that replaces a file through `a.tmp`.
 
+use ordeal_agent::Call;
+use ordeal_agent::crash::{Access, Change, Effect, Kind, Recording};
 use ordeal_checker::history::{Op, Type};
-use ordeal_injector::Call;
-use ordeal_injector::crash::{Access, Change, Effect, Kind, Recording};
 use ordeal_runner::rebuilt::{Symptom, Trouble};
 use serde_json::json;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ordeal_injector::{Frame, Pattern};
+use ordeal_agent::{Frame, Pattern};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

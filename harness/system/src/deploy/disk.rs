@@ -12,9 +12,9 @@
 //! Mounts, processes and, outside a lab, files are checked again before each turn. If another process uses
 //! the disk by then, the turn is skipped. After any other change the run fails.
 
+use ordeal_agent::requests::facts::InspectDisk;
+pub use ordeal_agent::requests::facts::Ownership;
 use ordeal_control::{ControlError, Session};
-use ordeal_injector::agent::facts::InspectDisk;
-pub use ordeal_injector::agent::facts::Ownership;
 
 use crate::System;
 

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use ordeal_agent::requests::files::FileChange;
 use ordeal_control::digest::{self, sha256};
 use ordeal_control::{Call, Session};
-use ordeal_injector::agent::files::FileChange;
 use tokio::sync::Semaphore;
 
 use crate::{Node, System};

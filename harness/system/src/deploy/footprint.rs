@@ -2,7 +2,7 @@
 //!
 //! A host may be shared, so a path in a system file is no proof of ownership. Whatever is at such a
 //! path before Ordeal first uses it is saved, and uninstalling restores it. Nor is it a proof that
-//! Ordeal has used the path before: the [agent](ordeal_injector::agent::footprint) examines what is there now.
+//! Ordeal has used the path before: the [agent](ordeal_agent::requests::footprint) examines what is there now.
 //!
 //! A path is not Ordeal's if:
 //!
@@ -19,12 +19,12 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use futures::future::join_all;
-use ordeal_control::daemon::Daemon;
-use ordeal_control::{Call, Session, packages};
-use ordeal_injector::agent::footprint::{
+use ordeal_agent::requests::footprint::{
     ChangePaths, CheckPaths, Footprint, ListFootprint, PathAction, PathReport, RemovalStage,
     RemoveFootprint, SystemPaths,
 };
+use ordeal_control::daemon::Daemon;
+use ordeal_control::{Call, Session, packages};
 
 use super::{Deployment, trace_file};
 use crate::{Node, System};

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use anyhow::Result;
 use futures::future::join_all;
+use ordeal_agent::requests::daemons::AgeOfJob;
+use ordeal_agent::requests::facts::AskIncarnation;
 use ordeal_control::ControlError;
 use ordeal_control::daemon::{Activity, State};
-use ordeal_injector::agent::daemons::AgeOfJob;
-use ordeal_injector::agent::facts::AskIncarnation;
 
 use super::Deployment;
 use crate::{Node, Services};

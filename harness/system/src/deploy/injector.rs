@@ -6,13 +6,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use ordeal_agent::Setup;
+use ordeal_agent::requests::OWN_PROGRAM;
+use ordeal_agent::requests::files::FileChange;
+use ordeal_agent::requests::layers::{CheckInjector, StartInjector, StopInjector, SyncInjector};
 use ordeal_control::cluster::Kind;
 use ordeal_control::daemon::Daemon;
 use ordeal_control::{Call, Channel, Session};
-use ordeal_injector::Setup;
-use ordeal_injector::agent::OWN_PROGRAM;
-use ordeal_injector::agent::files::FileChange;
-use ordeal_injector::agent::layers::{CheckInjector, StartInjector, StopInjector, SyncInjector};
 
 use super::disk::{Inspection, Ownership};
 use crate::{Node, System};

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::join_all;
+use ordeal_agent::requests::files::{Extent, FileChange};
+use ordeal_agent::requests::logs::{FindMemoryKills, InspectLog, LogDefect, SearchLog};
 use ordeal_control::Session;
 use ordeal_control::cluster::Kind;
 use ordeal_control::daemon::{Daemon, State};
 use ordeal_control::starts::Starts;
-use ordeal_injector::agent::files::{Extent, FileChange};
-use ordeal_injector::agent::logs::{FindMemoryKills, InspectLog, LogDefect, SearchLog};
 
 use super::{Deployment, trace_file};
 use crate::Node;

@@ -22,11 +22,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use futures::future::{join_all, try_join_all};
+use ordeal_agent::requests::files::{Extent, SyncDisks};
 use ordeal_control::cluster::Kind;
 use ordeal_control::daemon::{Daemon, Exit};
 use ordeal_control::digest::sha256;
 use ordeal_control::{Call, Control, Session};
-use ordeal_injector::agent::files::{Extent, SyncDisks};
 use tokio::sync::{Mutex, OnceCell};
 
 use self::files::NodeUpload;

@@ -7,13 +7,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use ordeal_control::cluster::Kind;
-use ordeal_control::daemon::Daemon;
-use ordeal_control::{Call, Session};
-use ordeal_injector::agent::operated::{
+use ordeal_agent::requests::operated::{
     BringBack, CreateAccount, Displace, FindDisplaced, FindUsers, MarkOperated, MarkTested,
     SetRecord,
 };
+use ordeal_control::cluster::Kind;
+use ordeal_control::daemon::Daemon;
+use ordeal_control::{Call, Session};
 
 use super::Deployment;
 use crate::sources::Chosen;

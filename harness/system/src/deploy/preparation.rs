@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
 use minijinja::value::Value;
+use ordeal_agent::requests::facts::FindMissing;
 use ordeal_control::cluster::Kind;
 use ordeal_control::digest::sha256;
 use ordeal_control::{Call, Session, packages, user_state};
-use ordeal_injector::agent::facts::FindMissing;
 
 use crate::System;
 use crate::definition::ExecDefinition;

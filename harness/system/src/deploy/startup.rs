@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, anyhow};
 use futures::future::{select_all, try_join_all};
 use minijinja::value::{Serde, Value};
+use ordeal_agent::requests::files::Extent;
 use ordeal_control::daemon::Exit;
-use ordeal_injector::agent::files::Extent;
 
 use super::Deployment;
 use super::settings::Settings;

@@ -4,8 +4,8 @@ use std::fs::File;
 use std::path::PathBuf;
 
 use anyhow::{Result, bail};
+use ordeal_agent::requests::BUILD;
 use ordeal_control::user_state;
-use ordeal_injector::agent::BUILD;
 
 use super::tools::{self, Failure};
 use crate::shipped::{self, Files};

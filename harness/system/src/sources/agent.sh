@@ -21,14 +21,14 @@ build_agent() { # PROCESSOR SOURCE FILE
     case $2 in
     /*)
         mkdir "$work/harness"
-        cp -R "$2/harness/injector" "$work/harness"
+        cp -R "$2/harness/agent" "$work/harness"
         cp "$2/Cargo.lock" "$work"
-        sed '/^members = \[$/,/^]$/c members = ["harness/injector"]' "$2/Cargo.toml" >"$work/Cargo.toml"
-        cargo build --release --features test-program --manifest-path "$work/harness/injector/Cargo.toml"
+        sed '/^members = \[$/,/^]$/c members = ["harness/agent"]' "$2/Cargo.toml" >"$work/Cargo.toml"
+        cargo build --release --features test-program --manifest-path "$work/harness/agent/Cargo.toml"
         built=$work/target/$target/release
         ;;
     *)
-        cargo install --locked --features test-program --root "$work" --target "$target" "ordeal-injector@=$2"
+        cargo install --locked --features test-program --root "$work" --target "$target" "ordeal-agent@=$2"
         built=$work/bin
         ;;
     esac

@@ -11,7 +11,7 @@ use nix::errno::Errno;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sys::statvfs::{FsFlags, statvfs};
 use nix::sys::wait::wait;
-use ordeal_injector::agent::{PROGRAM_PATH, installation};
+use ordeal_agent::requests::{PROGRAM_PATH, installation};
 
 use super::namespaces::{bind, make_namespaces, mount_proc, spawn_init};
 use super::network::{self, ip, mac_address, node_address};

@@ -1,7 +1,7 @@
 //! The events at which faults strike in a situation.
 
 use anyhow::{Error, Result};
-use ordeal_injector::Pattern;
+use ordeal_agent::Pattern;
 use ordeal_playbook::{CallEvent, Until};
 use rand::{Rng, RngExt};
 use serde::Deserialize;

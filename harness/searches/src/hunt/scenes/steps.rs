@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use ordeal_injector::{Call, Source};
+use ordeal_agent::{Call, Source};
 use ordeal_playbook::{CallEvent, Until};
 use serde::{Deserialize, Serialize};
 

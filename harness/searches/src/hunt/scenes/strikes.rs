@@ -4,7 +4,7 @@ use std::mem::discriminant;
 use std::num::NonZero;
 use std::ops::RangeInclusive;
 
-use ordeal_injector::{Call, DiskError, Source};
+use ordeal_agent::{Call, DiskError, Source};
 use ordeal_nemesis::{Disk, Fault, Shape, Target};
 use ordeal_playbook::{Cast, Cue, FaultEntry, When};
 use ordeal_yaml::units::Span;

@@ -1,4 +1,4 @@
-use ordeal_injector::Call;
+use ordeal_agent::Call;
 use ordeal_playbook::CallEvent;
 use serde_json::json;
 
