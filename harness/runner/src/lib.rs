@@ -49,7 +49,6 @@ use ordeal_checker::history::segments;
 use ordeal_control::Control;
 use ordeal_control::cluster::Cluster;
 use ordeal_control::operator_log;
-use ordeal_review::report::{Folder, log_since};
 use ordeal_system::{Deployment, Probes};
 
 pub use bench::{BenchFigures, BenchOptions, bench};
@@ -61,6 +60,7 @@ pub use progress::Progress;
 pub use trial::{TriedOperation, try_operations};
 
 use ordeal_store::RunFolder;
+use ordeal_store::logs::RunLogs;
 use ordeal_store::record::RunRecord;
 use ordeal_store::verdict::{Figures, Property, PropertyKind, Results};
 
@@ -224,14 +224,8 @@ async fn check(
     counts: &Counts,
     seen: &mut Observations,
 ) -> Vec<Property> {
-    let logs = |node: &str, since_ns| {
-        let folder = Folder::new(
-            context.folder.path(),
-            record.clone(),
-            Results::unfinished(false),
-        );
-        log_since(&folder, node, since_ns)
-    };
+    let stored_logs = RunLogs::new(context.folder.path(), record);
+    let logs = |node: &str, since_ns| stored_logs.since(node, since_ns);
     let mut observed = seen.properties(&context.plan.loaded.playbook.expect, counts, &logs);
     let (path, parts) = (context.folder.path().to_owned(), record.parts.clone());
     if seen.why_unreliable().is_some() || !segments::exists(&path) {

@@ -11,6 +11,7 @@
 pub mod checking;
 mod commit;
 pub mod exit;
+pub mod logs;
 pub mod record;
 mod secrecy;
 pub mod sweeps;

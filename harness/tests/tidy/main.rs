@@ -185,7 +185,7 @@ fn crates_depend_only_on_the_layers_below_them() {
         ),
         (
             "harness/runner",
-            "agent checker control nemesis playbook review store system yaml",
+            "agent checker control nemesis playbook store system yaml",
             "",
         ),
         (

@@ -24,7 +24,7 @@ use analysis::timeline::Timeline;
 pub use folder::Folder;
 
 pub use analysis::findings::{Room, paragraphs};
-pub use analysis::logs::{notable as notable_logs, since as log_since};
+pub use analysis::logs::notable as notable_logs;
 pub use analysis::usual_lines::words;
 pub use formats::axis::Linear;
 pub use formats::json::JsonReport;

@@ -2,10 +2,10 @@
 
 use ordeal_playbook::Cue;
 use ordeal_playbook::scenes::{Staged, Way, standard_signs};
-use ordeal_review::report::{Folder, log_since};
 use ordeal_store::RunFolder;
+use ordeal_store::logs::RunLogs;
 use ordeal_store::record::RunRecord;
-use ordeal_store::verdict::{Coverage, FaultRecord, GoalKind, Results};
+use ordeal_store::verdict::{Coverage, FaultRecord, GoalKind};
 use regex_lite::Regex;
 
 use crate::Plan;
@@ -54,11 +54,11 @@ pub fn goals(
     record: &RunRecord,
     faults: &[FaultRecord],
 ) -> Vec<Coverage> {
+    let logs = RunLogs::new(folder.path(), record);
     let scenes = plan.scenes.iter().filter(|_| plan.purpose.is_none());
     let goals = scenes.map(|staged| {
-        let folder = Folder::new(folder.path(), record.clone(), Results::unfinished(false));
         let name = format!("the scene {}", staged.name);
-        match occurred(plan, staged, &folder, faults) {
+        match occurred(plan, staged, logs, faults) {
             Ok(()) => Coverage::at_least(GoalKind::Scene, name, 1, 1),
             Err(why) => Coverage::at_least(GoalKind::Scene, format!("{name} ({why})"), 1, 0),
         }
@@ -69,7 +69,7 @@ pub fn goals(
 fn occurred(
     plan: &Plan,
     staged: &Staged,
-    folder: &Folder,
+    logs: RunLogs<'_>,
     faults: &[FaultRecord],
 ) -> Result<(), String> {
     let entries = (staged.first..).take(staged.way.entries.len());
@@ -85,7 +85,7 @@ fn occurred(
     let sign = signs.get(situation).and_then(|it| Regex::new(it).ok());
     let part = &staged.scene.parts[0];
     let node = node_of(part, &staged.way, &turns);
-    let lines = log_since(folder, node, began_ns.unsigned_abs());
+    let lines = logs.since(node, began_ns.unsigned_abs());
     if sign.is_some_and(|sign| lines.iter().any(|it| sign.is_match(it))) {
         return Ok(());
     }
