@@ -9,9 +9,7 @@ use ordeal_agent::requests::facts::{ReadClock, SurveyAddresses, TryHost};
 use ordeal_agent::requests::faults::ShapingDevices;
 use ordeal_control::cluster::{Access, Cluster, Host, Kind};
 use ordeal_control::lock::{ClusterLock, Use};
-use ordeal_control::stderr::note;
 use ordeal_control::{Control, ControlError, Session, wall_clock};
-use ordeal_runner::{Plan, Progress};
 use ordeal_system::System;
 
 use super::needs::Needs;
@@ -71,33 +69,14 @@ async fn examine_ports(control: &Arc<Control>, needs: &Needs) -> Result<Vec<Find
     }
 }
 
-/// Checks the hosts that runs are about to use, and asks the user if they are new. Does nothing on hosts
-/// that Ordeal has made. Call it before locking the cluster.
-pub async fn admit(
-    cluster: &Cluster,
-    control: &Control,
-    plans: &[&Plan],
-    progress: &Progress,
-) -> Result<()> {
-    if matches!(cluster.kind, Kind::Lab | Kind::Services) {
-        return Ok(());
-    }
-    progress.phase("check hosts");
-    let needs = Needs::of_plans(plans, cluster);
-    let mut used = cluster.clone();
-    used.hosts.retain(|host| needs.uses(&host.name));
-    let control = Arc::new(control.with_hosts(&used).await?);
-    require(requirements::examine(&control, &needs).await?)?;
-    progress.finish();
-    consent::ask(&control, &needs.systems).await?;
-    progress.phase("check ports");
-    // If the cluster is in use, the run says so when it locks it.
-    if let Ok(_lock) = ClusterLock::acquire(&control, Use::Run).await {
-        for finding in require(ports::examine(&control, &needs).await?)? {
-            note(format_args!("warning: {finding}"));
-        }
-    }
-    Ok(())
+/// Fails unless the hosts have the tools and the room that are needed.
+pub async fn require_hosts(control: &Control, needs: &Needs) -> Result<()> {
+    require(requirements::examine(control, needs).await?).map(drop)
+}
+
+/// Fails if a firewall closes a port that is needed. Returns the lesser problems. The caller must hold the cluster's lock.
+pub async fn require_ports(control: &Arc<Control>, needs: &Needs) -> Result<Vec<Finding>> {
+    require(ports::examine(control, needs).await?)
 }
 
 /// Checks that a system can be installed on these hosts, and asks the user if they are new.

@@ -28,8 +28,7 @@ mod services;
 
 use serde::Serialize;
 
-pub use hosts::admit_system;
-pub use hosts::{admit, examine_hosts};
+pub use hosts::{admit_system, examine_hosts, require_hosts, require_ports};
 pub use machine::{examine_machine, fix_machine};
 pub use needs::Needs;
 pub use services::examine_services;

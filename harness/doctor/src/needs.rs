@@ -3,16 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ordeal_control::cluster::Cluster;
-use ordeal_runner::Plan;
 use ordeal_system::{Node, System};
 
 #[derive(Debug, Default)]
 pub struct Needs {
     /// Compiled for the cluster, without duplicates.
     pub systems: Vec<Arc<System>>,
-    pub(super) network_faults: bool,
-    pub(super) client_hosts: BTreeSet<String>,
+    pub network_faults: bool,
+    pub client_hosts: BTreeSet<String>,
 }
 
 impl Needs {
@@ -23,27 +21,6 @@ impl Needs {
             network_faults: true,
             ..Self::default()
         }
-    }
-
-    /// Plans that do not fit the cluster are left out, because they fail before they change a host.
-    pub fn of_plans(plans: &[&Plan], cluster: &Cluster) -> Self {
-        let mut needs = Self::default();
-        let mut seen = BTreeSet::new();
-        for plan in plans {
-            let playbook = &plan.loaded.playbook;
-            needs.network_faults |= playbook.faults.iter().any(|it| it.fault.is_on_network());
-            needs.client_hosts.extend(playbook.client_hosts.clone());
-            let identities = plan.systems().map(|system| {
-                let parameters = serde_json::json!(system.parameters).to_string();
-                (system.source.file.clone(), parameters, playbook.nodes)
-            });
-            if seen.insert(identities.collect::<Vec<_>>())
-                && let Ok(plan) = (*plan).clone().on(cluster)
-            {
-                needs.systems.extend(plan.systems());
-            }
-        }
-        needs
     }
 
     pub fn uses(&self, host: &str) -> bool {

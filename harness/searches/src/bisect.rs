@@ -4,6 +4,8 @@ use std::process::Command;
 
 use anyhow::{Context as _, bail};
 use ordeal_checker::Verdict;
+use ordeal_launch::launcher::{FinishedRun, Place};
+use ordeal_launch::trials::{Labs, Outcome, Pool, Source};
 use ordeal_review::report::many;
 use ordeal_runner::{Plan, Progress};
 use ordeal_store::verdict::Results;
@@ -11,8 +13,6 @@ use ordeal_store::verdict::failure::Failure;
 use serde::Serialize;
 
 use super::failure_rate::{CONFIDENCE, FailureRate};
-use super::launcher::{FinishedRun, Place};
-use super::trials::{Labs, Outcome, Pool, Source};
 
 #[derive(Debug, Serialize)]
 pub struct Finding {

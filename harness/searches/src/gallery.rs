@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use ordeal_launch::campaign::Campaign;
 use ordeal_playbook::matrix::{self, Cell, LoadedMatrix};
 use ordeal_store::exit::UsageError;
-
-use super::campaign::Campaign;
 
 pub type Labels = BTreeMap<String, String>;
 

@@ -1,4 +1,4 @@
-//! Many runs with a purpose. Each experiment is a source of [`trials`], and returns a
+//! Many runs with a purpose. Each experiment is a source of [`trials`](ordeal_launch::trials), and returns a
 //! value for the command line to print.
 //!
 //! This crate is internal to `ordeal`: any release may change its API.
@@ -11,13 +11,11 @@
 
 pub mod bisect;
 mod call_coverage;
-pub mod campaign;
 pub mod explain;
 mod failure_rate;
 pub mod gallery;
 pub mod hunt;
 pub mod lab_times;
-pub mod launcher;
 mod page;
 mod promises;
 pub mod rediscovery;
@@ -27,10 +25,7 @@ pub mod retest;
 pub mod shrink;
 pub mod sweep;
 mod timeline;
-pub mod trials;
 pub mod tryout;
-
-pub use launcher::{Launcher, Place};
 
 use ordeal_store::RunFolder;
 use ordeal_store::record::RunRecord;

@@ -7,16 +7,16 @@ use std::io::Write as _;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
+use ordeal_launch::Place;
+use ordeal_launch::launcher::is_interrupted;
+use ordeal_launch::trials::Budget;
 use ordeal_playbook::matrix::{Cell, SingleRun};
 use ordeal_runner::{Plan, Progress};
 use ordeal_store::exit::UsageError;
 use serde::{Deserialize, Serialize};
 
-use super::Place;
 use super::gallery::Sheet;
 use super::hunt::{Goal, Hunter, Options, standard};
-use super::launcher::is_interrupted;
-use super::trials::Budget;
 
 /// In the store: one line for each search that has come to its end.
 const FILE: &str = "rediscoveries.jsonl";

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use anyhow::{Result, bail, ensure};
 use ordeal_checker::Verdict;
+use ordeal_launch::launcher::{FinishedRun, Place};
+use ordeal_launch::trials::{Build, Labs, Pool, Source, doubt};
 use ordeal_review::findings::known::Known;
 use ordeal_review::findings::{self, Finding, Occurrence, State};
 use ordeal_runner::{Plan, Progress};
@@ -16,9 +18,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::failure_rate::{CONFIDENCE, FailureRate};
-use super::launcher::{FinishedRun, Place};
 use super::shrink::plan_to_repeat;
-use super::trials::{Build, Labs, Pool, Source, doubt};
 
 /// The runs on each build, if it is not known how often the finding recurs.
 const FIRST_RUNS: u32 = 3;

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use ordeal_control::names;
 use ordeal_control::stderr::note;
+use ordeal_launch::Place;
 use ordeal_playbook::{Loaded, Playbook, SystemRef};
 use ordeal_runner::{Plan, TriedOperation, placeholders};
 use ordeal_store::exit::UsageError;
@@ -14,7 +15,6 @@ use ordeal_system::{check_parameters, compile, find, nodes_needed};
 use ordeal_yaml::source::Document;
 use ordeal_yaml::units::Count;
 
-use crate::Place;
 use crate::hunt::standard::search;
 
 /// A row for each reason why a hunt would leave something out.

@@ -66,7 +66,7 @@ pub(super) struct LabCount {
     labs: Option<u8>,
 }
 
-impl From<&LabCount> for ordeal_searches::trials::Labs {
+impl From<&LabCount> for ordeal_launch::trials::Labs {
     fn from(count: &LabCount) -> Self {
         Self::up_to(count.labs)
     }

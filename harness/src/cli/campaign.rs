@@ -6,10 +6,10 @@ use std::path::Path;
 use comfy_table::Table;
 use ordeal_checker::Verdict;
 use ordeal_control::stderr::note;
+use ordeal_launch::campaign::{Campaign, Ran};
+use ordeal_launch::trials::Labs;
 use ordeal_review::campaign::{CampaignRun, Quantiles, Stored};
 use ordeal_runner::Progress;
-use ordeal_searches::campaign::{Campaign, Ran};
-use ordeal_searches::trials::Labs;
 use serde::Serialize;
 
 use super::{Context, Exit, UsageError};

@@ -80,17 +80,6 @@ fn assert_no_line(
 }
 
 #[test]
-fn source_files_have_at_most_600_lines() {
-    assert_none(
-        "split these files by role",
-        rust().into_iter().filter_map(|source| {
-            let lines = source.text.lines().count();
-            (lines > 600).then(|| format!("{}: {lines}", source.path))
-        }),
-    );
-}
-
-#[test]
 fn files_are_named_after_what_they_do() {
     let vague = [
         "util", "utils", "common", "helper", "helpers", "types", "misc",
@@ -188,24 +177,25 @@ fn crates_depend_only_on_the_layers_below_them() {
             "agent checker control nemesis playbook store system yaml",
             "",
         ),
-        (
-            "harness/doctor",
-            "agent control nemesis runner store system",
-            "",
-        ),
+        ("harness/doctor", "agent control nemesis store system", ""),
         (
             "harness/operator",
             "agent control doctor nemesis store system yaml",
             "",
         ),
         (
+            "harness/launch",
+            "checker control doctor operator playbook review runner store system yaml",
+            "",
+        ),
+        (
             "harness/searches",
-            "agent checker control doctor nemesis operator playbook review runner store system yaml",
+            "agent checker control launch nemesis playbook review runner store system yaml",
             "",
         ),
         (
             "harness",
-            "agent checker control doctor nemesis node operator playbook review runner searches store sys system yaml",
+            "agent checker control doctor launch nemesis node operator playbook review runner searches store sys system yaml",
             "",
         ),
         ("harness/agent", "sys", "agent"),

@@ -5,6 +5,8 @@ mod inference;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
+use ordeal_launch::launcher::{Place, changed};
+use ordeal_launch::trials::{Labs, Outcome, Pool};
 use ordeal_playbook::Playbook;
 use ordeal_runner::{Plan, Progress};
 use ordeal_store::RunFolder;
@@ -13,8 +15,6 @@ use ordeal_store::verdict::failure::Failure;
 use ordeal_store::verdict::{FaultRecord, Results};
 use ordeal_yaml::units::Span;
 
-use super::launcher::{Place, changed};
-use super::trials::{Labs, Outcome, Pool};
 pub use inference::{Experiment, Explanation, TIMES_MAX};
 use inference::{Suspect, Trials};
 

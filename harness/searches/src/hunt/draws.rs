@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use anyhow::Context as _;
+use ordeal_launch::launcher::changed;
 use ordeal_playbook::{Availability, While};
 use ordeal_runner::Plan;
 use ordeal_store::verdict::Gap;
@@ -15,7 +16,6 @@ use super::scenes::Task;
 use super::schedule::{Mutator, Schedule};
 use super::stages::Stage;
 use super::{Draw, Hunter, Part, Track};
-use crate::launcher::changed;
 
 /// One run in this many starts from a new schedule of the playbook.
 const FRESH_EVERY: usize = 5;

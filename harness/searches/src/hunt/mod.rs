@@ -34,6 +34,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::bail;
 use ordeal_control::cluster::Kind;
+use ordeal_launch::launcher::{FinishedRun, Place};
+use ordeal_launch::trials::{Build, Labs, Pool, doubt};
 use ordeal_playbook::Playbook;
 use ordeal_review::findings::known::Known;
 use ordeal_runner::{Plan, Progress};
@@ -41,9 +43,7 @@ use ordeal_store::verdict::failure::Failure;
 use ordeal_store::{RunFolder, sweeps};
 use serde::{Deserialize, Serialize};
 
-use super::launcher::{FinishedRun, Place};
 use super::shrink::Shrunk;
-use super::trials::{Build, Labs, Pool, doubt};
 use corpus::{Attempt, Corpus};
 use findings::StoreView;
 use grammar::{Grammar, Outline};
@@ -428,7 +428,7 @@ impl Hunter {
         let failures = Failure::all(results);
         if results.interrupted.is_some()
             && failures.is_empty()
-            && !pool.is_open_to(super::trials::Source::Shrink)
+            && !pool.is_open_to(ordeal_launch::trials::Source::Shrink)
         {
             self.summary
                 .cut_short

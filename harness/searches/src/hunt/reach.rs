@@ -4,13 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use ordeal_launch::launcher::FinishedRun;
 use ordeal_nemesis::Outage;
 use ordeal_playbook::{Cue, Playbook};
 use ordeal_store::verdict::{AssertionKind, FaultRecord};
 use serde::{Deserialize, Serialize};
 
 use super::grammar::{Guide, Outline, Situation};
-use crate::launcher::FinishedRun;
 
 /// The time to recover until one has been measured, and its limits.
 const RECOVERY: [Duration; 3] = [

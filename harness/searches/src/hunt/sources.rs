@@ -4,6 +4,8 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use ordeal_launch::launcher::{Launcher, prepare_systems};
+use ordeal_launch::trials::{Budget, Pool, Source, is_due_to_load};
 use ordeal_runner::{Deadline, Plan, Progress};
 use ordeal_store::RunFolder;
 use ordeal_store::verdict::failure::Failure;
@@ -12,10 +14,8 @@ use ordeal_yaml::units::Span;
 
 use super::stages::{Stage, Swept};
 use super::{Draw, FILE, Goal, Hunter, Part, Pass, Record};
-use crate::launcher::{Launcher, prepare_systems};
 use crate::shrink::{SearchLimits, shrink};
 use crate::sweep::{self, Sweep};
-use crate::trials::{Budget, Pool, Source, is_due_to_load};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 

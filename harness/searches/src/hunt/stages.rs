@@ -2,10 +2,10 @@
 
 use std::fmt;
 
+use ordeal_launch::trials::Source;
 use serde::{Deserialize, Serialize};
 
 use crate::call_coverage::{Cell, Status};
-use crate::trials::Source;
 
 /// In the order of their yield.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

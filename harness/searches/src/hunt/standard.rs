@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Result, bail};
+use ordeal_launch::launcher::Place;
 use ordeal_runner::Plan;
 use ordeal_store::verdict::Gap;
 use ordeal_yaml::source::Source;
@@ -13,7 +14,6 @@ use super::scenarios;
 use super::scenes::Scenes;
 use super::stages::Stage;
 use super::subject::Subject;
-use crate::launcher::Place;
 use crate::sweep::playbooks;
 
 /// What a hunt tries, and what was left out.

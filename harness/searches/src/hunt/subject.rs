@@ -5,12 +5,12 @@ use std::path::Path;
 
 use anyhow::{Result, anyhow};
 use ordeal_control::cluster::{self, Kind};
+use ordeal_launch::launcher::Place;
 use ordeal_playbook::system_parameters;
 use ordeal_system::System;
 use ordeal_system::workload::Load;
 use ordeal_yaml::source::{Source, from_json};
 
-use crate::launcher::Place;
 use crate::promises::{self, Draft};
 
 pub(super) struct Subject {

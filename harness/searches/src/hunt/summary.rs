@@ -5,6 +5,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use ordeal_checker::Verdict;
+use ordeal_launch::Place;
 use ordeal_review::findings::known::Known;
 use ordeal_review::findings::{RECIPE, warning_without_faults};
 use ordeal_review::report::{clip, many, plain};
@@ -17,7 +18,6 @@ use super::findings::{HuntFinding, RunCounts, StoreView};
 use super::passes::PassProgress;
 use super::reach::Reach;
 use super::stages::Row;
-use crate::Place;
 use crate::shrink::Shrunk;
 
 /// The most faults of a smallest plan that the text lists, and the most bytes for each.

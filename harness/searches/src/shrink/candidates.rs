@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use ordeal_launch::launcher::changed;
 use ordeal_playbook::{Cast, Cue, FaultEntry, Playbook};
 use ordeal_review::report::many;
 use ordeal_runner::Plan;
@@ -10,8 +11,6 @@ use ordeal_store::RunFolder;
 use ordeal_store::verdict::failure::Failure;
 use ordeal_store::verdict::{FaultRecord, Results};
 use ordeal_yaml::units::{Count, Span};
-
-use crate::launcher::changed;
 
 /// A shortened run continues for this long after the first symptom. Its faults begin no earlier than this.
 const MARGIN: Duration = Duration::from_secs(1);

@@ -7,6 +7,8 @@ mod candidates;
 use std::time::Instant;
 
 use anyhow::Result;
+use ordeal_launch::launcher::FinishedRun;
+use ordeal_launch::trials::{Outcome, Pool, Source};
 use ordeal_playbook::short_form;
 use ordeal_review::findings::{self, RECIPE};
 use ordeal_review::report::many;
@@ -16,8 +18,6 @@ use ordeal_store::verdict::Results;
 use ordeal_store::verdict::failure::Failure;
 use serde::{Deserialize, Serialize};
 
-use super::launcher::FinishedRun;
-use super::trials::{Outcome, Pool, Source};
 use candidates::{Candidate, Failing};
 
 /// The limits of a search.

@@ -7,6 +7,8 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use ordeal_checker::Verdict;
 use ordeal_control::stderr::note;
+use ordeal_launch::launcher::{FinishedRun, Launcher};
+use ordeal_launch::trials::{Pool, Source, doubt_unless};
 use ordeal_runner::Plan;
 use ordeal_runner::rebuilt::{self, Rebuilder, Symptom, Trouble};
 use ordeal_store::RunFolder;
@@ -17,9 +19,7 @@ use super::agenda::{Agenda, Task};
 use super::outcomes::{Entry, Outcome};
 use super::playbooks;
 use super::points::{Model, Point};
-use crate::launcher::{FinishedRun, Launcher};
 use crate::timeline::Timeline;
-use crate::trials::{Pool, Source, doubt_unless};
 
 /// A lab is kept at least this long, so that its deployment pays.
 const SHIFT: Duration = Duration::from_secs(15);

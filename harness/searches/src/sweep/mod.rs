@@ -25,6 +25,8 @@ use anyhow::{Context, Result, bail};
 use ordeal_checker::Verdict;
 use ordeal_control::cluster::Kind;
 use ordeal_control::digest::sha256;
+use ordeal_launch::launcher::{Place, lab_name, prepare_systems};
+use ordeal_launch::trials::{Budget, Build, Labs, Pool, Source};
 use ordeal_runner::{Plan, Progress};
 use ordeal_store::RunFolder;
 use ordeal_store::exit::UsageError;
@@ -33,9 +35,7 @@ use ordeal_store::verdict::{Gap, GapKind, Results};
 use serde_json::json;
 
 use super::call_coverage::{CallCoverage, is_in_shard};
-use super::launcher::{Place, lab_name, prepare_systems};
 use super::timeline::Timeline;
-use super::trials::{Budget, Build, Labs, Pool, Source};
 use agenda::Agenda;
 use lane::{Observer, Work};
 use outcomes::Outcomes;

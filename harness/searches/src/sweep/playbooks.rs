@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::{Result, anyhow, ensure};
 use ordeal_agent::{Call, DiskError};
 use ordeal_control::cluster::Kind;
+use ordeal_launch::launcher::Place;
 use ordeal_nemesis::{Damage, Disk, Fault, Names, PowerCut, Strict, Target};
 use ordeal_playbook::{Cue, FaultEntry, Faults, Loaded, Playbook, Time, When};
 use ordeal_runner::Plan;
@@ -17,7 +18,6 @@ use ordeal_yaml::units::{Count, Rate, Span};
 use serde_json::Value;
 
 use super::points::{Model, Point};
-use crate::launcher::Place;
 use crate::promises::{self, Draft};
 use crate::timeline::{Lookup, Stage, Timeline};
 

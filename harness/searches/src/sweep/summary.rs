@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 use minijinja::value::{Serde, Value};
 use ordeal_checker::Verdict;
+use ordeal_launch::Place;
 use ordeal_review::findings::known::Known;
 use ordeal_review::findings::{self, Occurrence};
 use ordeal_review::report::many;
@@ -25,7 +26,7 @@ use super::lane::{self, Work};
 use super::outcomes::{Attempts, Outcome, causes};
 use super::points::{Model, Point};
 use super::strip::{self, Cell};
-use crate::{Place, page};
+use crate::page;
 
 #[derive(Debug, Default, Serialize)]
 pub struct Summary {

@@ -3,6 +3,7 @@
 use ordeal_agent::Call;
 use ordeal_agent::crash::{Access, Change, Effect, Kind, Recording};
 use ordeal_checker::history::{Op, Type};
+use ordeal_launch::Place;
 use ordeal_runner::rebuilt::{Symptom, Trouble};
 use serde_json::json;
 
@@ -10,8 +11,8 @@ use super::outcomes::{Attempts, Entry, Outcome, Outcomes, causes};
 use super::points::{self, Model, Point};
 use super::strip::{self, Mark};
 use super::{order, playbooks};
+use crate::reference;
 use crate::timeline::{Lookup, Timeline, Write};
-use crate::{Place, reference};
 
 /// Each write takes 100 ns: it is sent, makes four calls, and is acknowledged. The folder is never synced.
 fn timeline(writes: usize) -> Timeline {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use clap::{Args, ValueEnum};
+use ordeal_launch::Launcher;
 use ordeal_runner::{Plan, Progress};
-use ordeal_searches::Launcher;
 use ordeal_store::verdict::Results;
 
 use crate::cli::show;

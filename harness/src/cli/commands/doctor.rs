@@ -131,7 +131,7 @@ impl Doctor {
         let plan = Plan::read(playbook, &self.set.values(), None).map_err(UsageError::wrap)?;
         plan.check_files(cluster.kind).map_err(UsageError::wrap)?;
         let plan = plan.on(cluster).map_err(UsageError::wrap)?;
-        let needs = Needs::of_plans(&[&plan], cluster);
+        let needs = ordeal_launch::admission::needs_of(&[&plan], cluster);
         cluster.hosts.retain(|host| needs.uses(&host.name));
         Ok(needs)
     }

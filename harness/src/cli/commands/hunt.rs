@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use anyhow::bail;
 use clap::Args;
 use clap::builder::ArgPredicate;
+use ordeal_launch::Place;
+use ordeal_launch::trials::Budget;
 use ordeal_review::findings::known::Known;
 use ordeal_runner::{Plan, Progress};
-use ordeal_searches::Place;
 use ordeal_searches::hunt::standard::{self, Search};
 use ordeal_searches::hunt::{Goal, Hunter, Options, Pass};
-use ordeal_searches::trials::Budget;
 use ordeal_yaml::units::Span;
 
 use crate::cli::arguments::{LabCount, Set, Shard};

@@ -1,8 +1,8 @@
 //! `ordeal replay`: repeats a recorded run.
 
 use clap::Args;
+use ordeal_launch::Launcher;
 use ordeal_runner::{Plan, Progress};
-use ordeal_searches::Launcher;
 
 use crate::cli::show;
 use crate::cli::{Context, Exit};

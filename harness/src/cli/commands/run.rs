@@ -5,12 +5,12 @@ use std::path::PathBuf;
 
 use anyhow::ensure;
 use clap::Args;
+use ordeal_launch::Launcher;
+use ordeal_launch::campaign::Campaign;
+use ordeal_launch::trials::Labs;
 use ordeal_playbook::Loaded;
 use ordeal_playbook::matrix::{self, Cell};
 use ordeal_runner::{Plan, Progress};
-use ordeal_searches::Launcher;
-use ordeal_searches::campaign::Campaign;
-use ordeal_searches::trials::Labs;
 
 use crate::cli::arguments::{Set, Shard, parameter};
 use crate::cli::campaign;

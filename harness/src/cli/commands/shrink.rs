@@ -1,11 +1,11 @@
 //! `ordeal shrink`: reduces a failing run to a smaller one that fails in the same way.
 
 use clap::Args;
+use ordeal_launch::trials::Pool;
 use ordeal_review::findings::{self, RECIPE};
 use ordeal_runner::{Plan, Progress};
 use ordeal_searches::estimate;
 use ordeal_searches::shrink::{SearchLimits, shrink, size};
-use ordeal_searches::trials::Pool;
 use ordeal_store::verdict::Results;
 
 use crate::cli::arguments::LabCount;

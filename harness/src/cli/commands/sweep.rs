@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use ordeal_launch::trials::{Budget, Labs, labs_max, labs_min};
 use ordeal_playbook::system_parameters;
 use ordeal_runner::{Plan, Progress};
 use ordeal_searches::sweep::{self, Model, Options, playbooks};
-use ordeal_searches::trials::{Budget, Labs, labs_max, labs_min};
 use ordeal_yaml::units::Span;
 
 use crate::cli::arguments::{Set, Shard};

@@ -3,8 +3,9 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use ordeal_launch::Launcher;
 use ordeal_runner::{Progress, TriedOperation, try_operations};
-use ordeal_searches::{Launcher, tryout};
+use ordeal_searches::tryout;
 use ordeal_yaml::source::shortened;
 
 use crate::cli::arguments::Set;

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use ordeal_checker::Verdict;
+use ordeal_launch::launcher::FinishedRun;
 use ordeal_playbook::{Until, scenes};
 use ordeal_runner::Plan;
 use ordeal_runner::checks::scenes::{beginning, node_of};
@@ -28,7 +29,6 @@ use super::grammar::Grammar;
 use super::passes::Pass;
 use super::subject::Subject;
 use crate::call_coverage::CallCoverage;
-use crate::launcher::FinishedRun;
 use crate::timeline::Timeline;
 use playbooks::Playbooks;
 pub(super) use staging::Account;

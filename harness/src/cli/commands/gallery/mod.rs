@@ -12,13 +12,13 @@ use clap::Args;
 use comfy_table::{Table, presets};
 use ordeal_checker::Verdict;
 use ordeal_control::stderr::note;
+use ordeal_launch::trials::Labs;
 use ordeal_playbook::matrix::Cell;
 use ordeal_playbook::named;
 use ordeal_review::campaign::CampaignRun;
 use ordeal_runner::Progress;
 use ordeal_searches::gallery::{Labels, Sheet};
 use ordeal_searches::rediscovery::{self, Series};
-use ordeal_searches::trials::Labs;
 use ordeal_yaml::units::Span;
 use serde_json::json;
 

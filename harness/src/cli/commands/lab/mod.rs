@@ -8,7 +8,7 @@ use clap::{Args, Subcommand};
 use ordeal_control::Control;
 use ordeal_control::cluster::{self, lab};
 use ordeal_control::lock::{ClusterLock, LockError, Use};
-use ordeal_searches::launcher::lab_name;
+use ordeal_launch::launcher::lab_name;
 
 use crate::cli::context::block_on;
 use crate::cli::operate::{on_new_thread, remember_system};

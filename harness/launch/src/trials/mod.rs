@@ -10,8 +10,8 @@ mod pool;
 mod queue;
 mod room;
 
-pub(super) use build::Build;
-pub(super) use outcome::{Outcome, doubt, doubt_unless, is_due_to_load};
+pub use build::Build;
+pub use outcome::{Outcome, doubt, doubt_unless, is_due_to_load};
 pub use pool::{Budget, Labs, Pool};
 pub use queue::Source;
 pub use room::{labs_max, labs_min};

@@ -22,7 +22,7 @@ const SCRIPT_BYTES_MAX: u64 = 1 << 20;
 
 /// Has only what is present: a store can be read on a machine that lacks the system.
 #[derive(Debug, Default)]
-pub(crate) struct Build {
+pub struct Build {
     digests: BTreeMap<String, String>,
     versions: BTreeMap<String, String>,
     /// By their path in a run's folder.
@@ -32,11 +32,7 @@ pub(crate) struct Build {
 
 impl Build {
     /// `cache` has the digests of the files that earlier calls have read.
-    pub(crate) fn of(
-        plan: &Plan,
-        place: &Place,
-        cache: &mut BTreeMap<String, String>,
-    ) -> Result<Build> {
+    pub fn of(plan: &Plan, place: &Place, cache: &mut BTreeMap<String, String>) -> Result<Build> {
         let files = Bundle::new(&plan.loaded, &plan.system)
             .map(|it| it.files)
             .unwrap_or_default()
@@ -69,7 +65,7 @@ impl Build {
     }
 
     /// Names something that was different in a stored run.
-    pub(crate) fn change_since(&self, run: &Path) -> Option<String> {
+    pub fn change_since(&self, run: &Path) -> Option<String> {
         let record: RunRecord = ordeal_store::read_json(&run.join("run.json")).ok()?;
         // The folders of uploads differ between the machines of shards.
         let names: BTreeSet<_> = record

@@ -9,7 +9,7 @@ const ERROR_BYTES_MAX: usize = 1000;
 
 /// What a repetition says about a failure.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub enum Outcome {
     Failed,
     /// There was no violation, and all faults struck.
     Passed,
@@ -20,7 +20,7 @@ pub(crate) enum Outcome {
 }
 
 impl Outcome {
-    pub(crate) fn of(results: &Results, failure: &Failure) -> Outcome {
+    pub fn of(results: &Results, failure: &Failure) -> Outcome {
         if failure.is_in(results) {
             return Outcome::Failed;
         } else if let Some(other) = Failure::of(results) {
@@ -44,15 +44,12 @@ impl Outcome {
 
 /// Why a run without a violation proves nothing. Its verdict does not tell, because some faults of a
 /// random schedule cannot be installed.
-pub(crate) fn doubt(results: &Results) -> Option<String> {
+pub fn doubt(results: &Results) -> Option<String> {
     doubt_unless(results, |_| false)
 }
 
 /// The same for a run that need not meet some further goals.
-pub(crate) fn doubt_unless(
-    results: &Results,
-    is_optional: impl Fn(&Coverage) -> bool,
-) -> Option<String> {
+pub fn doubt_unless(results: &Results, is_optional: impl Fn(&Coverage) -> bool) -> Option<String> {
     let (properties, mut goals) = (results.properties.iter(), results.coverage.iter());
     if !results.harness.ok {
         let error = results.harness.errors.first().map_or("", String::as_str);
@@ -89,7 +86,7 @@ fn unknown_recovery(results: &Results) -> Option<&Property> {
 }
 
 /// True if a run might have been invalid on an idle machine.
-pub(crate) fn is_due_to_load(results: &Results) -> bool {
+pub fn is_due_to_load(results: &Results) -> bool {
     results.first(Verdict::Invalid).is_none()
         && unknown_recovery(results).is_some_and(|it| it.is_due_to_load)
 }

@@ -33,6 +33,7 @@ use tokio::sync::watch;
 
 pub use self::interrupt::is_interrupted;
 use self::services::RunningServices;
+use crate::admission;
 
 /// The size of the separate disk of each node, for faults that need one.
 const DISK_MB: u32 = 512;
@@ -92,7 +93,7 @@ impl Place {
     }
 
     /// A further lab with the same store. Its name is not in use for any other store.
-    pub(super) fn sibling(&self, number: usize) -> Place {
+    pub(crate) fn sibling(&self, number: usize) -> Place {
         let store = std::path::absolute(&self.store).unwrap_or_default();
         let name = sha256(
             &[
@@ -130,9 +131,9 @@ impl Place {
 #[derive(Debug)]
 pub struct Launcher {
     /// As the user has chosen it, also in a further lab.
-    pub(super) place: Place,
+    pub(crate) place: Place,
     /// The time at which its runs are cut short. It can move.
-    pub(super) limit: Option<watch::Receiver<Instant>>,
+    pub(crate) limit: Option<watch::Receiver<Instant>>,
     pub progress: Progress,
     pub cluster: Cluster,
     /// The lab that was started for the runs, and has to be stopped afterwards.
@@ -155,7 +156,7 @@ pub struct Launched<T> {
 }
 
 impl<T> Launched<T> {
-    pub(super) fn of(
+    pub(crate) fn of(
         worked: std::thread::Result<anyhow::Result<T>>,
         released: anyhow::Result<()>,
     ) -> anyhow::Result<Self> {
@@ -190,7 +191,7 @@ impl Launcher {
     /// Installs what the runs need on this machine, then opens and enters the selected cluster. If it
     /// is a lab that is not running, starts it with enough nodes for all plans, and with disks if any
     /// of them has disk faults.
-    pub(super) fn prepare<'p>(
+    pub(crate) fn prepare<'p>(
         place: &Place,
         plans: impl IntoIterator<Item = &'p Plan>,
         keep: bool,
@@ -278,7 +279,7 @@ impl Launcher {
         let runtime = runtime()?;
         progress.phase("connect");
         let control = Arc::new(runtime.block_on(Control::connect(&used))?);
-        runtime.block_on(ordeal_doctor::admit(&cluster, &control, plans, &progress))?;
+        runtime.block_on(admission::admit(&cluster, &control, plans, &progress))?;
         let lock = runtime.block_on(async {
             let lock = ClusterLock::acquire(&control, Use::Run).await;
             let lock = lock.map_err(|error| match error {
@@ -311,7 +312,7 @@ impl Launcher {
         self.run_in(&self.place.store, plan)
     }
 
-    pub(crate) fn run_in(&self, store: &Path, plan: Plan) -> anyhow::Result<FinishedRun> {
+    pub fn run_in(&self, store: &Path, plan: Plan) -> anyhow::Result<FinishedRun> {
         let mut plan = plan.on(&self.cluster).map_err(UsageError::wrap)?;
         plan.selected = (self.cluster.kind == Kind::Lab).then(|| self.place.selector.clone());
         if let Some(services) = &self.services {
@@ -432,7 +433,7 @@ impl Launcher {
     }
 
     /// Stops the lab or the services that `prepare` has started.
-    pub(super) fn release(self) -> anyhow::Result<()> {
+    pub(crate) fn release(self) -> anyhow::Result<()> {
         drop((self.lock, self.control));
         if let Some(services) = self.services {
             self.progress.phase("services down");
@@ -457,7 +458,7 @@ pub fn changed(plan: &Plan, change: impl FnOnce(&mut Playbook)) -> Option<Plan> 
 }
 
 /// Installs and builds what the plan's systems need on this machine.
-pub(crate) fn prepare_systems(plan: &Plan, kind: Kind, progress: &Progress) -> anyhow::Result<()> {
+pub fn prepare_systems(plan: &Plan, kind: Kind, progress: &Progress) -> anyhow::Result<()> {
     let log = |text: &str| progress.log(text);
     for system in plan.systems() {
         system.prepare_machine(kind, &log)?;

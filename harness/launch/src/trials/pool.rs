@@ -195,7 +195,7 @@ impl Pool {
     }
 
     /// Begins the time of a search. Its first trial is never cut short, so that slow hosts get a result too.
-    pub(crate) fn start_clock(&self, budget: Budget) {
+    pub fn start_clock(&self, budget: Budget) {
         let end = Instant::now() + budget.time;
         let overtime = budget.overtime.saturating_sub(WIND_DOWN);
         // A download or a build can take longer than the whole search.
@@ -221,7 +221,7 @@ impl Pool {
         self.end.borrow().saturating_duration_since(Instant::now())
     }
 
-    pub(crate) fn has_several_labs(&self) -> bool {
+    pub fn has_several_labs(&self) -> bool {
         *self.labs.count.end() > 1
     }
 
@@ -233,11 +233,11 @@ impl Pool {
     }
 
     /// True if the user or a source has ended the experiment before its time.
-    pub(crate) fn is_closed(&self) -> bool {
+    pub fn is_closed(&self) -> bool {
         self.state().is_closed || is_interrupted()
     }
 
-    pub(crate) fn is_open_to(&self, source: Source) -> bool {
+    pub fn is_open_to(&self, source: Source) -> bool {
         let end = if source.is_search() {
             &self.end
         } else {
@@ -247,7 +247,7 @@ impl Pool {
     }
 
     /// For a source that keeps its lab for many short trials.
-    pub(crate) fn should_yield(&self, source: Source) -> bool {
+    pub fn should_yield(&self, source: Source) -> bool {
         self.state().queue.should_yield(source)
     }
 
@@ -322,7 +322,7 @@ impl Pool {
     }
 
     /// Begins runs in their order, until one `is_enough`. Returns those that were made, with their indexes.
-    pub(crate) fn run_until(
+    pub fn run_until(
         &self,
         source: Source,
         plans: &[Plan],
