@@ -11,12 +11,12 @@ use ordeal_system::{Change, ChangeStep, Configuration};
 
 use super::Operator;
 use super::daemons::Verb;
-use super::history;
 use super::job::{Effects, Event, Job};
 use super::plan::{Course, Plan, Refusal, Renewal, Snapshot, Step, Wish, plan};
 use super::progress::Progress;
-use super::recover::DISK_TIMEOUT;
-use super::watch::Watch;
+use crate::actions::raft_node::recover::DISK_TIMEOUT;
+use crate::actions::watch::Watch;
+use crate::record::history;
 
 /// How long the cluster may take to settle between two steps.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(15);

@@ -3,10 +3,9 @@
 //! The cluster is the truth, and an inventory only says how to reach its hosts. [`observe`] asks the hosts for
 //! their [`record`] and the nodes for their members, and [`identity`] decides which node each host is. Every
 //! command that changes something is a wish, which [`plan`] turns into steps or a refusal, and [`apply`]
-//! carries out. The modules that take the steps decide nothing about their safety.
+//! carries out. The [`actions`] that take the steps decide nothing about their safety.
 //!
-//! Everything works on any system that a YAML file describes, except that [`recover`] and
-//! [`survivors`] need [`raft_node`].
+//! Everything works on any system that a YAML file describes, except for the two modules called `raft_node`.
 //!
 //! This crate is internal to `ordeal`: any release may change its API.
 
@@ -16,41 +15,23 @@
     reason = "they panic if the output is closed"
 )]
 
+mod actions;
 pub mod apply;
-pub mod backup;
 mod backup_file;
-mod boot;
-pub mod bring_back;
 mod connect;
 pub mod daemons;
-mod deploy;
-mod founding;
-pub mod heal;
 pub mod health;
-pub mod history;
+pub mod hosts;
 mod identity;
 pub mod job;
-mod logs;
-mod members;
-mod nodes;
 mod observe;
 pub mod plan;
 mod progress;
 pub mod raft_node;
-mod rebalance;
 pub mod record;
-pub mod record_view;
-mod recover;
-mod renew;
-mod secret;
 mod site;
 pub mod steps;
-mod survivors;
-pub mod takeover;
 pub mod target;
-pub mod uninstall;
-mod upgrade;
-mod watch;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,6 +43,7 @@ use ordeal_control::daemon::{Daemon, State};
 use ordeal_control::{Control, ControlError, Session};
 use ordeal_system::{Deployment, Members, Node, Observation, Probes, System};
 
+pub use self::actions::backup;
 use self::daemons::{DaemonState, Verb};
 use self::identity::Standing;
 pub use self::observe::Facts;

@@ -14,7 +14,7 @@ use crate::identity::Standing;
 use crate::identity::clusters::Origin;
 use crate::plan::{Abilities, Commit, HostState, Presence, Snapshot};
 use crate::raft_node::Installation;
-use crate::survivors::Survivors;
+use crate::raft_node::survivors::Survivors;
 
 /// How long a node that responds may take to become ready, before it counts as cut off.
 const READY_GRACE: Duration = Duration::from_secs(3);

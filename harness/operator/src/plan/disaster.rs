@@ -5,7 +5,7 @@ use ordeal_system::Configuration;
 use super::advice::command_line;
 use super::snapshot::{Commit, Snapshot};
 use super::step::{Hazard, Refusal, Risk};
-use crate::survivors::{Disk, Survivors};
+use crate::raft_node::survivors::{Disk, Survivors};
 
 pub(super) fn recover(now: &Snapshot, node: &str, others: &[String]) -> Result<Vec<Risk>, Refusal> {
     if let Some(members) = now.members.as_ref().filter(|it| it.has_quorum()) {

@@ -7,8 +7,8 @@ use ordeal_system::{Change, Configuration, Definition, System};
 
 use crate::identity::clusters::Origin;
 use crate::raft_node::is_raft_node;
+use crate::raft_node::survivors::Survivors;
 use crate::record::Pending;
-use crate::survivors::Survivors;
 
 #[derive(Clone, Debug)]
 pub struct Snapshot {

@@ -3,7 +3,7 @@
 use std::io::IsTerminal;
 
 use clap::Args;
-use ordeal_operator::heal::{Healed, Healing};
+use ordeal_operator::hosts::heal::{Healed, Healing};
 use ordeal_operator::job::quoted;
 use ordeal_review::report::many;
 

@@ -5,8 +5,8 @@ use clap::Args;
 use ordeal_control::cluster;
 use ordeal_control::stderr::note;
 use ordeal_doctor::consent;
-use ordeal_operator::takeover::objections_to_uninstall;
-use ordeal_operator::uninstall::{Removal, uninstall};
+use ordeal_operator::hosts::takeover::objections_to_uninstall;
+use ordeal_operator::hosts::uninstall::{Removal, uninstall};
 use ordeal_store::exit::{Exit, Refused, UsageError};
 
 use crate::cli::Context;

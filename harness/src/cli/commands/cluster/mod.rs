@@ -10,14 +10,15 @@ use clap::{Args, Subcommand};
 use ordeal_control::lock::Use;
 use ordeal_control::signals::until_interrupted;
 use ordeal_operator::apply::Outcome;
-use ordeal_operator::bring_back::bring_back;
 use ordeal_operator::daemons::Verb;
+use ordeal_operator::hosts::bring_back::bring_back;
 use ordeal_operator::job::{Effects, Founded, Job, quoted};
 use ordeal_operator::plan::{Renewal, Wish};
 use ordeal_operator::raft_node::Installation;
+use ordeal_operator::record::history;
 use ordeal_operator::record::typed;
 use ordeal_operator::target::ClusterChoice;
-use ordeal_operator::{Operator, backup, history};
+use ordeal_operator::{Operator, backup};
 use serde_json::json;
 
 use crate::cli::arguments::parameter;

@@ -17,7 +17,7 @@ use ordeal_nemesis::{HealReport, heal_outstanding, heal_tag};
 use ordeal_store::exit::UsageError;
 use serde::Serialize;
 
-use super::job::Confirm;
+use crate::job::Confirm;
 
 /// The folder in the store for the journals of `ordeal fault`.
 pub const MANUAL_JOURNALS: &str = "by-hand";

@@ -9,9 +9,9 @@ use ordeal_control::daemon::Daemon;
 use ordeal_control::{Session, digest};
 use ordeal_system::Deployment;
 
-use super::job::{Event, Job};
-use super::record::program_digests;
-use super::watch::Watch;
+use crate::actions::watch::Watch;
+use crate::job::{Event, Job};
+use crate::record::program_digests;
 
 /// Installs a program at `path`. Returns the path of a copy of the old one.
 async fn install(session: &Session, program: &Path, path: &str) -> anyhow::Result<String> {
@@ -29,7 +29,7 @@ async fn install(session: &Session, program: &Path, path: &str) -> anyhow::Resul
 
 impl Job<'_> {
     /// The path of the program that an upgrade replaces.
-    pub(super) fn uploaded_program<'d>(
+    pub(crate) fn uploaded_program<'d>(
         &self,
         host: &Host,
         daemon: &'d Daemon,
@@ -55,7 +55,7 @@ impl Job<'_> {
     }
 
     /// Installs a new program and restarts the node. If it does not work, restores the old one.
-    pub(super) async fn upgrade(
+    pub(crate) async fn upgrade(
         &self,
         host: &Host,
         daemon: &Daemon,
@@ -87,7 +87,7 @@ impl Job<'_> {
     }
 
     /// Installs a program on a stopped node.
-    pub(super) async fn provide_program(&self, program: &Path, host: &Host) -> anyhow::Result<()> {
+    pub(crate) async fn provide_program(&self, program: &Path, host: &Host) -> anyhow::Result<()> {
         let session = self.operator.session(host)?;
         let daemon = self.operator.daemon(host).await?;
         let path = self.uploaded_program(host, &daemon)?;
@@ -97,7 +97,7 @@ impl Job<'_> {
     }
 
     /// Records the programs that a node has just got.
-    pub(super) async fn record_programs(&self, host: &Host) -> anyhow::Result<()> {
+    pub(crate) async fn record_programs(&self, host: &Host) -> anyhow::Result<()> {
         let operator = self.operator;
         let programs = program_digests(
             operator.session(host)?,

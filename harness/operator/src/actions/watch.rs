@@ -9,24 +9,24 @@ use ordeal_control::cluster::Host;
 use ordeal_control::daemon::Daemon;
 use ordeal_system::ChangeStep;
 
-use super::daemons::{Verb, log_bytes, log_since};
-use super::job::{DaemonReport, Event, Job};
-use super::plan::{Commit, Snapshot};
+use crate::daemons::{Verb, log_bytes, log_since};
+use crate::job::{DaemonReport, Event, Job};
+use crate::plan::{Commit, Snapshot};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// What must hold after a step.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Watch {
+pub(crate) struct Watch {
     /// True if the cluster must commit.
-    pub(super) commits: bool,
+    pub(crate) commits: bool,
     /// How long a restarted daemon must keep running.
-    pub(super) period: Duration,
+    pub(crate) period: Duration,
 }
 
 impl Job<'_> {
     /// True if the cluster commits now. False in a test run, whose faults may stop it at any time.
-    pub(super) fn commits(&self, now: &Snapshot) -> bool {
+    pub(crate) fn commits(&self, now: &Snapshot) -> bool {
         !self.operator.site.is_test
             && now.is_confirmed()
             && !matches!(now.commit, Commit::Failed(_))
@@ -68,7 +68,7 @@ impl Job<'_> {
     }
 
     /// Acts on daemons, and brings them back if the cluster does not commit without them.
-    pub(super) async fn control_watched(
+    pub(crate) async fn control_watched(
         &self,
         verb: Verb,
         nodes: &[String],
@@ -99,7 +99,7 @@ impl Job<'_> {
     }
 
     /// Changes the members, and fails unless they commit. Undoing the change would need a commit too.
-    pub(super) async fn change_watched(
+    pub(crate) async fn change_watched(
         &self,
         step: &ChangeStep,
         now: &Snapshot,
@@ -139,7 +139,7 @@ impl Job<'_> {
     }
 
     /// Restarts a node, and fails unless it works.
-    pub(super) async fn restart_watched(
+    pub(crate) async fn restart_watched(
         &self,
         host: &Host,
         daemon: &Daemon,

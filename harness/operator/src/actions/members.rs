@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use ordeal_system::{Change, ChangeStep};
 
-use super::Operator;
-use super::job::{Event, Job};
-use super::plan::{Plan, Request, Snapshot, Step, Wish};
-use super::record::Pending;
+use crate::Operator;
+use crate::job::{Event, Job};
+use crate::plan::{Plan, Request, Snapshot, Step, Wish};
+use crate::record::Pending;
 
 impl Job<'_> {
-    pub(super) async fn change(&self, step: &ChangeStep) -> anyhow::Result<()> {
+    pub(crate) async fn change(&self, step: &ChangeStep) -> anyhow::Result<()> {
         let (what, mut all) = (&step.to_string(), 0);
         let progress = |lag: u64| {
             all = all.max(lag);
@@ -44,7 +44,7 @@ impl Job<'_> {
     }
 
     /// Starts a node that was added.
-    pub(super) async fn launch(&self, node: &str) -> anyhow::Result<()> {
+    pub(crate) async fn launch(&self, node: &str) -> anyhow::Result<()> {
         let operator = self.adding(node)?;
         let members = operator.as_ref().unwrap_or(self.operator).members()?;
         members
@@ -77,7 +77,7 @@ impl Job<'_> {
         Operator::new(site, system).map(Some)
     }
 
-    pub(super) async fn transfer(&self, group: Option<u64>, node: &str) -> anyhow::Result<()> {
+    pub(crate) async fn transfer(&self, group: Option<u64>, node: &str) -> anyhow::Result<()> {
         let site = self.operator.site;
         let current = self.readdressed()?;
         let system = group.map_or_else(
@@ -99,7 +99,7 @@ impl Job<'_> {
             .map_err(anyhow::Error::msg)
     }
 
-    pub(super) async fn readdress(&self, node: &str) -> anyhow::Result<()> {
+    pub(crate) async fn readdress(&self, node: &str) -> anyhow::Result<()> {
         let (operator, site) = (self.operator, self.operator.site);
         let told = operator
             .members()?
@@ -113,7 +113,7 @@ impl Job<'_> {
 
     /// Records the members, and who is about to join or leave, so that anyone can continue the command. This
     /// also gives the cluster of an earlier release its record.
-    pub(super) async fn record_start(
+    pub(crate) async fn record_start(
         &self,
         wish: &Wish,
         plan: &Plan,
@@ -154,7 +154,7 @@ impl Job<'_> {
         }
     }
 
-    pub(super) async fn record_end(&self, wish: &Wish, plan: &Plan) -> anyhow::Result<()> {
+    pub(crate) async fn record_end(&self, wish: &Wish, plan: &Plan) -> anyhow::Result<()> {
         let mut nodes: Vec<&String> = match wish {
             Wish::Change(Request { target, other, .. }) => other.iter().chain([target]).collect(),
             Wish::Voters { nodes, .. } => nodes.iter().collect(),

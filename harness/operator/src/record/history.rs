@@ -12,7 +12,7 @@ use ordeal_control::lock::Holder;
 use ordeal_control::{Control, secrets};
 use serde::{Deserialize, Serialize};
 
-use super::record::FOLDER;
+use crate::record::FOLDER;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Change {

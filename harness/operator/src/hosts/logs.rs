@@ -9,10 +9,10 @@ use ordeal_agent::requests::files::{Extent, ReadFile};
 use ordeal_control::Session;
 use ordeal_control::cluster::Host;
 
-use super::identity::{Identity, Standing};
-use super::job::{Event, Job};
-use super::plan::not_deployed;
-use super::target::hosts;
+use crate::identity::{Identity, Standing};
+use crate::job::{Event, Job};
+use crate::plan::not_deployed;
+use crate::target::hosts;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The most that is read at once. A longer line is split.

@@ -13,7 +13,7 @@ use ordeal_control::lock::{ClusterLock, Use};
 use ordeal_store::exit::Refused;
 use ordeal_system::Deployment;
 
-use super::history::Change;
+use crate::record::history::Change;
 
 /// Returns the data folders by host. Unless all hosts can be restored, none is.
 pub async fn bring_back(cluster: &Cluster, dry_run: bool) -> Result<BTreeMap<String, Vec<String>>> {

@@ -1,6 +1,8 @@
 //! The HTTP API of `ordeal-node`, for the commands that only this system has: `kv`, and `backup`,
 //! `restore` and `recover` of `cluster`.
 
+pub(crate) mod survivors;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;

@@ -10,14 +10,14 @@ use ordeal_control::daemon::Daemon;
 use ordeal_store::exit::{Refused, UsageError};
 use ordeal_system::{Deployment, Node, System};
 
-use super::job::{DaemonReport, Job};
-use super::plan::{Renewal, Snapshot};
-use super::raft_node::{self, Installation, never_leads};
-use super::record::{Parameters, typed};
-use super::watch::Watch;
+use crate::actions::watch::Watch;
+use crate::job::{DaemonReport, Job};
+use crate::plan::{Renewal, Snapshot};
+use crate::raft_node::{self, Installation, never_leads};
+use crate::record::{Parameters, typed};
 
 impl Job<'_> {
-    pub(super) async fn check_renewal(
+    pub(crate) async fn check_renewal(
         &self,
         renewal: &Renewal,
         node: &str,
@@ -75,7 +75,7 @@ impl Job<'_> {
     }
 
     /// Renews stopped nodes. There is no rollback: what they have may be why they are down.
-    pub(super) async fn provide(
+    pub(crate) async fn provide(
         &self,
         renewal: &Renewal,
         nodes: &[String],
@@ -96,7 +96,7 @@ impl Job<'_> {
         Ok(())
     }
 
-    pub(super) async fn renew(
+    pub(crate) async fn renew(
         &self,
         renewal: &Renewal,
         node: &str,
@@ -117,7 +117,7 @@ impl Job<'_> {
     }
 
     /// Adds to a snapshot which nodes stand for election with new parameters. Mistakes in those are reported later.
-    pub(super) fn predict_candidates(
+    pub(crate) fn predict_candidates(
         &self,
         changes: &BTreeMap<String, String>,
         seen: &mut Snapshot,
@@ -131,7 +131,7 @@ impl Job<'_> {
     }
 
     /// The parameter `prefer` of `raft-node` must be the name under which a node was deployed.
-    pub(super) fn check_preferred(
+    pub(crate) fn check_preferred(
         &self,
         parameters: &Parameters,
         names: &[String],

@@ -12,30 +12,30 @@ use ordeal_control::cluster::Host;
 use ordeal_control::daemon::Daemon;
 use serde::Deserialize;
 
-use super::Operator;
-use super::raft_node::{Installation, UNKNOWN_FLAG};
+use crate::Operator;
+use crate::raft_node::{Installation, UNKNOWN_FLAG};
 
 /// A node that runs can delete a file while it is being read.
 const ATTEMPTS: usize = 3;
 
 /// The end of a log. As in an election, the later term wins, and then the longer log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct LogEnd {
+pub(crate) struct LogEnd {
     term: u64,
     index: u64,
 }
 
 /// A data folder, as `ordeal-node inspect` describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Disk {
-    pub(super) node: u64,
-    pub(super) cluster: String,
+pub(crate) struct Disk {
+    pub(crate) node: u64,
+    pub(crate) cluster: String,
     /// Logs of different lineages have different entries at the same index.
-    pub(super) lineage: Option<String>,
+    pub(crate) lineage: Option<String>,
     /// Only groups with at least one entry.
     groups: BTreeMap<u64, LogEnd>,
     /// True if the node lost its disk earlier, and was not readmitted.
-    pub(super) was_wiped: bool,
+    pub(crate) was_wiped: bool,
 }
 
 /// The output of `ordeal-node inspect --json`.
@@ -62,7 +62,7 @@ struct ReportedGroup {
 }
 
 #[derive(Debug, thiserror::Error)]
-pub(super) enum InspectError {
+pub(crate) enum InspectError {
     #[error("{0}")]
     Damaged(String),
     #[error("unexpected output of `ordeal-node inspect --json`")]
@@ -71,7 +71,7 @@ pub(super) enum InspectError {
 
 impl Disk {
     /// Reads the output of `inspect --json`. None if the folder has no log.
-    pub(super) fn from_json(text: &str) -> Result<Option<Self>, InspectError> {
+    pub(crate) fn from_json(text: &str) -> Result<Option<Self>, InspectError> {
         let report: Report = serde_json::from_str(text)?;
         if !report.damage.is_empty() {
             return Err(InspectError::Damaged(report.damage.join("; ")));
@@ -92,7 +92,7 @@ impl Disk {
     }
 
     /// The number of each group, and the last index in its log.
-    pub(super) fn last_indexes(&self) -> impl Iterator<Item = (u64, u64)> {
+    pub(crate) fn last_indexes(&self) -> impl Iterator<Item = (u64, u64)> {
         self.groups.iter().map(|(group, end)| (*group, end.index))
     }
 
@@ -114,14 +114,14 @@ impl Disk {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Survivors {
     /// The nodes that have a log.
-    pub(super) disks: Vec<(String, Disk)>,
+    pub(crate) disks: Vec<(String, Disk)>,
     /// The nodes whose disks could not be read, with the reasons.
-    pub(super) unread: Vec<(String, String)>,
+    pub(crate) unread: Vec<(String, String)>,
 }
 
 impl Survivors {
     /// Reads the disks of hosts, each for at most `limit`. Changes nothing.
-    pub(super) async fn read(operator: &Operator<'_>, hosts: &[&Host], limit: Duration) -> Self {
+    pub(crate) async fn read(operator: &Operator<'_>, hosts: &[&Host], limit: Duration) -> Self {
         let disks = join_all(hosts.iter().map(|host| read(operator, host, limit))).await;
         let mut survivors = Self::default();
         for (host, disk) in hosts.iter().zip(disks) {
@@ -134,20 +134,20 @@ impl Survivors {
         survivors
     }
 
-    pub(super) fn disk(&self, node: &str) -> Option<&Disk> {
+    pub(crate) fn disk(&self, node: &str) -> Option<&Disk> {
         let found = self.disks.iter().find(|(name, _)| name == node);
         found.map(|(_, disk)| disk)
     }
 
     /// The highest index in any log, of any lineage.
-    pub(super) fn highest_index(&self) -> Option<u64> {
+    pub(crate) fn highest_index(&self) -> Option<u64> {
         let ends = self.disks.iter().flat_map(|(_, disk)| disk.last_indexes());
         ends.map(|(_, index)| index).max()
     }
 
     /// The node whose logs are at least as recent as all others. None if there is no such node, or if the
     /// disks have different lineages.
-    pub(super) fn best(&self) -> Option<&str> {
+    pub(crate) fn best(&self) -> Option<&str> {
         let has_all = |disk: &Disk| {
             let mut others = self.disks.iter().map(|(_, other)| other);
             others.all(|other| other.lineage == disk.lineage && other.lead_over(disk).is_none())
@@ -158,7 +158,7 @@ impl Survivors {
     }
 
     /// Describes each node that has entries which `node` lacks.
-    pub(super) fn ahead_of(&self, node: &str, own: &Disk) -> Vec<String> {
+    pub(crate) fn ahead_of(&self, node: &str, own: &Disk) -> Vec<String> {
         let comparable = self.disks.iter().filter(|it| it.1.lineage == own.lineage);
         let leads = comparable.filter_map(|(name, disk)| {
             let (group, theirs, ours) = disk.lead_over(own)?;
@@ -172,7 +172,7 @@ impl Survivors {
     }
 
     /// The nodes that may be ahead of a disk without anybody knowing, with the reasons.
-    pub(super) fn not_compared(&self, own: &Disk) -> Vec<(String, String)> {
+    pub(crate) fn not_compared(&self, own: &Disk) -> Vec<(String, String)> {
         let foreign = self.disks.iter().filter(|it| it.1.lineage != own.lineage);
         let why = "its data is from before or after another recovery or restore";
         let foreign = foreign.map(|(name, _)| (name.clone(), why.to_owned()));

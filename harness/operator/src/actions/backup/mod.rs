@@ -21,11 +21,11 @@ use ordeal_store::exit::UsageError;
 use ordeal_system::System;
 
 pub use self::verification::{read, verify};
-use super::Operator;
-use super::backup_file::{Manifest, NewBackup};
-use super::job::{Effects, Job, Taken, quoted};
-use super::plan::{Snapshot, command_line};
-use super::raft_node::{Installation, RaftNode, statuses};
+use crate::Operator;
+use crate::backup_file::{Manifest, NewBackup};
+use crate::job::{Effects, Job, Taken, quoted};
+use crate::plan::{Snapshot, command_line};
+use crate::raft_node::{Installation, RaftNode, statuses};
 
 /// Timeout for packing, transferring and unpacking.
 const TIMEOUT: Duration = Duration::from_secs(1800);
@@ -46,7 +46,7 @@ pub fn require_support(system: &Arc<System>) -> anyhow::Result<()> {
 
 impl Job<'_> {
     /// Opens the file of a backup, which only appears when it is finished.
-    pub(super) fn new_backup(&self, file: &Path) -> anyhow::Result<NewBackup> {
+    pub(crate) fn new_backup(&self, file: &Path) -> anyhow::Result<NewBackup> {
         ensure!(
             self.force || !file.exists(),
             UsageError(format!(
@@ -58,7 +58,7 @@ impl Job<'_> {
     }
 
     /// Notes which nodes can be copied while they serve.
-    pub(super) async fn examine_sources(&self, seen: &mut Snapshot) {
+    pub(crate) async fn examine_sources(&self, seen: &mut Snapshot) {
         let operator = self.operator;
         let nodes = seen.nodes(|_, host| host.presence.is_up());
         let asking = operator.hosts(&nodes).into_iter().map(async |host| {
@@ -79,7 +79,7 @@ impl Job<'_> {
     }
 
     /// Copies a node's data into a file. `turn` is only held while the node is paused.
-    pub(super) async fn back_up(
+    pub(crate) async fn back_up(
         &self,
         file: &Path,
         node: &str,

@@ -14,7 +14,7 @@ use ordeal_system::find_program;
 use super::staging::COPY;
 use crate::backup_file::{Backup, BackupError, Manifest, NewBackup};
 use crate::raft_node::UNKNOWN_FLAG;
-use crate::survivors::{Disk, InspectError};
+use crate::raft_node::survivors::{Disk, InspectError};
 
 /// Reads a backup. A damaged one is refused; any other problem is a usage error.
 pub fn read(file: &Path) -> anyhow::Result<Backup> {

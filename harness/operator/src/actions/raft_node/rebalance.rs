@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use ordeal_store::exit::UsageError;
 use serde::Serialize;
 
-use super::Operator;
-use super::job::Job;
-use super::plan::Wish;
+use crate::Operator;
+use crate::job::Job;
+use crate::plan::Wish;
 
 #[derive(Debug, Serialize)]
 pub struct Rebalanced {

@@ -6,13 +6,13 @@ use futures::future::{join_all, try_join_all};
 use ordeal_control::cluster::Host;
 use ordeal_control::daemon::Daemon;
 
-use super::daemons::Verb;
-use super::job::{DaemonReport, Effects, Event, Job, SetAside};
-use super::plan::Snapshot;
+use crate::daemons::Verb;
+use crate::job::{DaemonReport, Effects, Event, Job, SetAside};
+use crate::plan::Snapshot;
 
 impl Job<'_> {
     /// Performs an action on the daemons of some nodes.
-    pub(super) async fn control(
+    pub(crate) async fn control(
         &self,
         verb: Verb,
         nodes: &[String],
@@ -26,7 +26,7 @@ impl Job<'_> {
     }
 
     /// Tells the user the state of a daemon.
-    pub(super) async fn report(
+    pub(crate) async fn report(
         &self,
         host: &Host,
         daemon: &Daemon,
@@ -41,7 +41,7 @@ impl Job<'_> {
     }
 
     /// Fails if the data folders on a reachable host cannot be emptied.
-    pub(super) async fn check_data(&self, nodes: &[String], seen: &Snapshot) -> anyhow::Result<()> {
+    pub(crate) async fn check_data(&self, nodes: &[String], seen: &Snapshot) -> anyhow::Result<()> {
         let operator = self.operator;
         let reachable = nodes
             .iter()
@@ -51,7 +51,7 @@ impl Job<'_> {
     }
 
     /// Kills nodes and deletes their data. Files that may be somebody else's are moved instead.
-    pub(super) async fn wipe(
+    pub(crate) async fn wipe(
         &self,
         nodes: &[String],
         now: &Snapshot,
@@ -77,7 +77,7 @@ impl Job<'_> {
     }
 
     /// Like [`wipe`](Self::wipe), but deletes nothing.
-    pub(super) async fn shelve(
+    pub(crate) async fn shelve(
         &self,
         nodes: &[String],
         effects: &mut Effects,
@@ -95,7 +95,7 @@ impl Job<'_> {
 
     /// Disables nodes and moves their data away. The user learns the places at once, because a later step
     /// may fail.
-    pub(super) async fn set_data_aside(
+    pub(crate) async fn set_data_aside(
         &self,
         nodes: &[String],
         effects: &mut Effects,
@@ -116,7 +116,7 @@ impl Job<'_> {
     }
 
     /// Stops a node, and gives its command and its certificate the new addresses of its host.
-    pub(super) async fn relocate(&self, node: &str) -> anyhow::Result<()> {
+    pub(crate) async fn relocate(&self, node: &str) -> anyhow::Result<()> {
         let (operator, host) = (self.operator, self.operator.host(node));
         // The command is all that knows the old addresses in the cluster of an earlier release.
         operator.site.save().await?;

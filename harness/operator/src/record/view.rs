@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use anyhow::ensure;
 use serde::Serialize;
 
-use super::Operator;
-use super::record::Parameters;
+use crate::Operator;
+use crate::record::Parameters;
 
 #[derive(Debug, Serialize)]
 pub struct RecordView {

@@ -4,6 +4,9 @@
 //! keeps an old one, so readers merge them by [`revision`](Record::revision). The record never decides who
 //! counts towards the quorum: only the nodes know that.
 
+pub mod history;
+pub mod view;
+
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;

@@ -6,17 +6,17 @@ use ordeal_control::daemon::Daemon;
 use ordeal_control::{Call, Session};
 use ordeal_system::{Node, System};
 
-use super::founding::read_lineage;
-use super::job::{Effects, Event, Founded, Job};
-use super::plan::{Snapshot, command_line};
-use super::raft_node::{Installation, RaftNode, UNKNOWN_FLAG};
-use super::survivors::{Disk, Survivors};
+use crate::actions::raft_node::founding::read_lineage;
+use crate::job::{Effects, Event, Founded, Job};
+use crate::plan::{Snapshot, command_line};
+use crate::raft_node::survivors::{Disk, Survivors};
+use crate::raft_node::{Installation, RaftNode, UNKNOWN_FLAG};
 
 /// How long `ordeal-node` may take to read or change a data folder.
-pub(super) const DISK_TIMEOUT: Duration = Duration::from_secs(300);
+pub(crate) const DISK_TIMEOUT: Duration = Duration::from_secs(300);
 
 impl Founded {
-    pub(super) fn new(voter: &str, others: &[String], now: &Snapshot) -> Self {
+    pub(crate) fn new(voter: &str, others: &[String], now: &Snapshot) -> Self {
         let (joining, unreachable) = others
             .iter()
             .cloned()
@@ -32,7 +32,7 @@ impl Founded {
 
 impl Job<'_> {
     /// Makes the survivor of a lost majority the only voter. The data of the others is set aside.
-    pub(super) async fn recover(
+    pub(crate) async fn recover(
         &self,
         name: &str,
         others: &[String],
@@ -90,7 +90,7 @@ impl Job<'_> {
     }
 
     /// Notes which hosts have a program that would issue the old cluster's numbers again.
-    pub(super) async fn examine_programs(&self, seen: &mut Snapshot) -> anyhow::Result<()> {
+    pub(crate) async fn examine_programs(&self, seen: &mut Snapshot) -> anyhow::Result<()> {
         let operator = self.operator;
         if Installation::planned(&operator.system).is_err() {
             return Ok(());
@@ -106,7 +106,7 @@ impl Job<'_> {
     }
 
     /// Makes a stopped node the only voter of its groups; returns the program's output.
-    pub(super) async fn make_only_voter(
+    pub(crate) async fn make_only_voter(
         &self,
         system: &System,
         node: &Node,

@@ -8,13 +8,13 @@ use ordeal_agent::requests::operated::SetUnit;
 use ordeal_control::cluster::{Host, Kind};
 use ordeal_system::{Change, ChangeStep};
 
-use super::daemons::Verb;
-use super::job::Job;
-use super::plan::Step;
+use crate::daemons::Verb;
+use crate::job::Job;
+use crate::plan::Step;
 
 impl Job<'_> {
     /// Updates the units after a step. The step itself has worked, so a failure is only a warning.
-    pub(super) async fn update_units(&self, step: &Step) {
+    pub(crate) async fn update_units(&self, step: &Step) {
         let (nodes, runs) = match step {
             Step::Control(verb, nodes) => {
                 (nodes.clone(), matches!(verb, Verb::Start | Verb::Resume))

@@ -11,29 +11,30 @@ use ordeal_doctor::admit_system;
 use ordeal_store::exit::UsageError;
 use ordeal_system::{ClusterTrust, Deployment, Node, Probes, System};
 
-use super::job::{Effects, Job};
-use super::plan::Snapshot;
-use super::raft_node::{joining_only, token_file};
-use super::record::{Entry, Parameters, Record, program_digests};
-use super::site::Recipe;
-use super::target::{find, remember_system, setup_of};
-use super::{Operator, founding};
+use crate::Operator;
+use crate::actions::raft_node::founding;
+use crate::job::{Effects, Job};
+use crate::plan::Snapshot;
+use crate::raft_node::{joining_only, token_file};
+use crate::record::{Entry, Parameters, Record, program_digests};
+use crate::site::Recipe;
+use crate::target::{find, remember_system, setup_of};
 
 /// How long a node that joins may take to respond.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A system for some nodes, and where its programs come from.
-pub(super) struct Supply {
-    pub(super) system: Arc<System>,
+pub(crate) struct Supply {
+    pub(crate) system: Arc<System>,
     /// The node whose programs are copied. None for those on this machine.
-    pub(super) donor: Option<String>,
+    pub(crate) donor: Option<String>,
     /// The donor's own parameters.
-    pub(super) parameters: Parameters,
+    pub(crate) parameters: Parameters,
 }
 
 impl Job<'_> {
     /// The system and the record of a new cluster, from the files on this machine.
-    pub(super) fn new_cluster(&self, nodes: Vec<Node>) -> anyhow::Result<(Supply, Record)> {
+    pub(crate) fn new_cluster(&self, nodes: Vec<Node>) -> anyhow::Result<(Supply, Record)> {
         let target = self.target;
         let is_issuing = !self.dry_run && !self.local_system()?.certificate_files().is_empty();
         let recipe = Recipe {
@@ -78,7 +79,7 @@ impl Job<'_> {
         self.new_cluster(hosts.map(|host| Node::on(host, false)).collect())
     }
 
-    pub(super) async fn check_founders(&self, nodes: &[String]) -> anyhow::Result<()> {
+    pub(crate) async fn check_founders(&self, nodes: &[String]) -> anyhow::Result<()> {
         let hosts: Vec<String> = self
             .target
             .cluster
@@ -90,7 +91,7 @@ impl Job<'_> {
         self.check_supply(&self.founders(nodes)?.0, nodes).await
     }
 
-    pub(super) async fn found(
+    pub(crate) async fn found(
         &self,
         nodes: &[String],
         now: &Snapshot,
@@ -150,7 +151,7 @@ impl Job<'_> {
     }
 
     /// The members, and some nodes that join them.
-    pub(super) fn nodes_with(&self, joining: &[String], seen: &Snapshot) -> Vec<Node> {
+    pub(crate) fn nodes_with(&self, joining: &[String], seen: &Snapshot) -> Vec<Node> {
         let mut nodes = self.operator.site.nodes();
         nodes.retain_mut(|node| {
             let host = seen.host(&node.name);
@@ -163,7 +164,7 @@ impl Job<'_> {
 
     /// The cluster's system among `nodes`, with the programs and parameters that a member runs now. The leader
     /// is preferred, because an upgrade reaches it last. None if no host has programs that fit `node`.
-    pub(super) async fn supply(
+    pub(crate) async fn supply(
         &self,
         nodes: Vec<Node>,
         node: &str,
@@ -229,7 +230,7 @@ impl Job<'_> {
         })
     }
 
-    pub(super) fn check_issuer(&self) -> anyhow::Result<()> {
+    pub(crate) fn check_issuer(&self) -> anyhow::Result<()> {
         self.operator
             .site
             .recipe
@@ -238,7 +239,7 @@ impl Job<'_> {
             .try_for_each(ClusterTrust::check_issuer)
     }
 
-    pub(super) async fn check_joiners(
+    pub(crate) async fn check_joiners(
         &self,
         nodes: &[String],
         seen: &Snapshot,
@@ -252,7 +253,7 @@ impl Job<'_> {
     }
 
     /// Checks that a system can be installed on hosts, and changes nothing there.
-    pub(super) async fn check_supply(
+    pub(crate) async fn check_supply(
         &self,
         supply: &Supply,
         nodes: &[String],
@@ -304,13 +305,13 @@ impl Job<'_> {
         .await
     }
 
-    pub(super) fn deployment(&self, supply: &Supply) -> anyhow::Result<Deployment> {
+    pub(crate) fn deployment(&self, supply: &Supply) -> anyhow::Result<Deployment> {
         let control = Arc::clone(&self.operator.control);
         Deployment::operated(Arc::clone(&supply.system), control, supply.donor.clone())
     }
 
     /// Deploys nodes that join. Their old data is set aside: it may have writes that the cluster has lost.
-    pub(super) async fn install(
+    pub(crate) async fn install(
         &self,
         nodes: &[String],
         now: &Snapshot,
@@ -359,7 +360,7 @@ impl Job<'_> {
     }
 }
 
-pub(super) fn entry_of(node: &Node) -> Entry {
+pub(crate) fn entry_of(node: &Node) -> Entry {
     let addresses = node
         .address
         .parse()

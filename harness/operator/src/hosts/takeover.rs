@@ -7,10 +7,10 @@ use ordeal_agent::requests::facts::SurveyClusters;
 use ordeal_control::Control;
 use ordeal_control::cluster::{Cluster, Kind};
 
-use super::Operator;
-use super::observe::discover;
-use super::plan::{Presence, Snapshot, Wish, plan};
-use super::target::{ClusterChoice, Target};
+use crate::Operator;
+use crate::observe::discover;
+use crate::plan::{Presence, Snapshot, Wish, plan};
+use crate::target::{ClusterChoice, Target};
 
 /// An operated cluster with members inside the inventory and outside it.
 struct PartlyListed {

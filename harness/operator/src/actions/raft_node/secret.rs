@@ -11,8 +11,8 @@ use ordeal_control::digest::sha256;
 use ordeal_store::exit::UsageError;
 use ordeal_system::Deployment;
 
-use super::job::{Effects, Job};
-use super::raft_node::Installation;
+use crate::job::{Effects, Job};
+use crate::raft_node::Installation;
 
 /// Replaces the file `$1` with the input, atomically. The node may run as the file's owner, so that stays.
 const REPLACE: &str = r#"set -e
@@ -34,14 +34,14 @@ fn stages(old: &str, new: &str) -> [String; 3] {
 }
 
 impl Job<'_> {
-    pub(super) fn secret_file(&self) -> anyhow::Result<&str> {
+    pub(crate) fn secret_file(&self) -> anyhow::Result<&str> {
         let system = &self.operator.system;
         Installation::planned(system)?;
         let file = system.definition.secret.as_deref();
         Ok(file.ok_or_else(|| UsageError("the system file has no `secret`".into()))?)
     }
 
-    pub(super) async fn replace_secret(
+    pub(crate) async fn replace_secret(
         &self,
         nodes: &[String],
         effects: &mut Effects,

@@ -8,15 +8,15 @@ use ordeal_control::daemon::Daemon;
 use ordeal_control::{Call, Session};
 use ordeal_system::System;
 
-use super::Operator;
-use super::job::Job;
-use super::raft_node::{
+use crate::Operator;
+use crate::job::Job;
+use crate::raft_node::{
     Installation, RaftNode, UNKNOWN_FLAG, UNNAMED, joining_only, lineage_in, runs_node,
 };
 
 /// Writes the first entry of a cluster into a node's empty data folder. Returns false if its program cannot do
 /// that: it is another system, or older than version 0.3.
-pub(super) async fn format(
+pub(crate) async fn format(
     session: &Session,
     system: &System,
     daemon: &Daemon,
@@ -42,7 +42,7 @@ pub(super) async fn format(
 }
 
 /// The lineage on a node's disk, if its cluster has one.
-pub(super) async fn read_lineage(session: &Session, data: &str) -> Option<String> {
+pub(crate) async fn read_lineage(session: &Session, data: &str) -> Option<String> {
     let identity = session
         .read_file(&format!("{data}/identity.json"), Extent::Whole)
         .await;
@@ -65,13 +65,13 @@ fn with_members(daemon: &Daemon, members: &[String]) -> Daemon {
 
 impl Operator<'_> {
     /// True if the nodes never found a cluster by themselves.
-    pub(super) fn founds_once(&self) -> bool {
+    pub(crate) fn founds_once(&self) -> bool {
         let daemon = self.system.daemon_of(&self.system.nodes[0]);
         !self.site.is_test && daemon.is_ok_and(|daemon| runs_node(&self.system, &daemon))
     }
 
     /// The command with which a node of this cluster starts.
-    pub(super) fn as_member(&self, daemon: &Daemon) -> Daemon {
+    pub(crate) fn as_member(&self, daemon: &Daemon) -> Daemon {
         if self.site.is_test {
             return daemon.clone();
         }
@@ -85,7 +85,7 @@ impl Operator<'_> {
 
 impl Job<'_> {
     /// Founds a new cluster on stopped members, none of which has data.
-    pub(super) async fn found_again(&self, nodes: &[String]) -> anyhow::Result<()> {
+    pub(crate) async fn found_again(&self, nodes: &[String]) -> anyhow::Result<()> {
         let (operator, site) = (self.operator, self.operator.site);
         let hosts = operator.hosts(nodes);
         let member = |host| Ok(RaftNode::new(&operator.system, operator.node(host))?.member());
@@ -115,7 +115,7 @@ impl Job<'_> {
 
     /// Records the lineage on which the nodes agree once the last of them is upgraded. If they have not yet, the
     /// next change records it.
-    pub(super) async fn record_lineage(&self, node: &str) {
+    pub(crate) async fn record_lineage(&self, node: &str) {
         let (operator, site) = (self.operator, self.operator.site);
         if site.record.borrow().lineage.is_some() {
             return;

@@ -1,0 +1,7 @@
+//! Commands about whole hosts, whichever cluster they belong to.
+
+pub mod bring_back;
+pub mod heal;
+mod logs;
+pub mod takeover;
+pub mod uninstall;
