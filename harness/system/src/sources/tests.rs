@@ -1,4 +1,4 @@
-//! Tests of the choice of origins. `harness/tests/integration/run_sources.rs` fetches them.
+//! Tests of the choice of origins. `harness/tests/integration/run/sources.rs` fetches them.
 
 use ordeal_yaml::source::Source;
 use rand::seq::IndexedRandom;

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::support::{Folder, Lab, Run, assert_contains};
 
-const NODE: &str = include_str!("../../../playbooks/raft-node/raft-node.yaml");
+const NODE: &str = include_str!("../../../../playbooks/raft-node/raft-node.yaml");
 
 const FAULTS: &str = "
 faults:

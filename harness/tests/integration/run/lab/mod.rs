@@ -60,7 +60,7 @@ fn a_correct_cluster_is_valid() {
         return;
     };
     // A slow test machine needs longer to recover.
-    let text = include_str!("../../../../playbooks/raft-node/quickstart.yaml");
+    let text = include_str!("../../../../../playbooks/raft-node/quickstart.yaml");
     let text = text.replace("recovery: 5s", "recovery: 30s");
     lab.run(&text)
         .args(["--set", "during=12s", "--set", "after=3s"])
@@ -123,7 +123,7 @@ fn a_stale_read_ends_the_run_early() {
         return;
     };
     // Would take ten minutes without a violation.
-    let text = include_str!("../../../../playbooks/raft-node/canary/stale-reads.yaml");
+    let text = include_str!("../../../../../playbooks/raft-node/canary/stale-reads.yaml");
     let text = text.replace("during: 20s", "during: 10m");
     assert_contains(&text, &["during: 10m"]);
     lab.run(&text).arg("--stop-on-violation").exits(1);

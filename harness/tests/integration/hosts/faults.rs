@@ -57,7 +57,7 @@ fn a_partition_cuts_peers_on_a_second_card_that_the_inventory_does_not_name() {
     let Some(hosts) = Hosts::up(&[Trait::TwoNics]) else {
         return;
     };
-    let system = include_str!("../../../playbooks/raft-node/raft-node.yaml");
+    let system = include_str!("../../../../playbooks/raft-node/raft-node.yaml");
     let system = system.replace(".peer_address", ".address").replace(
         ".address }}:{{ peer_port",
         ".address | replace('10.77.', '10.88.') }}:{{ peer_port",
@@ -120,7 +120,7 @@ fn network_faults_work_without_ipv4() {
         return;
     };
     let before = hosts.state();
-    let mut system = include_str!("../../../playbooks/raft-node/raft-node.yaml").to_owned();
+    let mut system = include_str!("../../../../playbooks/raft-node/raft-node.yaml").to_owned();
     for host in ["node", "item", "target"] {
         let address = format!("{{{{ {host}.address }}}}");
         system = system.replace(&format!("{address}:"), &format!("[{address}]:"));

@@ -62,7 +62,7 @@ fn stack() -> Option<Engine> {
     engine.folder.write("compose.yaml", COMPOSE);
     engine
         .folder
-        .write("main.go", include_str!("../../fixtures/services/main.go"));
+        .write("main.go", include_str!("../../../fixtures/services/main.go"));
     let mut build = Command::new("go");
     build
         .args(["build", "-o", "image/jobs", "main.go"])

@@ -1,0 +1,9 @@
+//! The commands that operate a cluster.
+
+mod accidents;
+mod data;
+mod hosts;
+mod random;
+mod trouble;
+mod verbs;
+mod watch;

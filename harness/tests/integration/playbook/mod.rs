@@ -1,0 +1,5 @@
+//! Reading and copying playbooks.
+
+mod schema;
+mod typed;
+mod verbs;

@@ -1,0 +1,5 @@
+//! System files.
+
+mod extends;
+mod faults;
+mod folders;
