@@ -21,6 +21,7 @@ use ordeal_launch::launcher::FinishedRun;
 use ordeal_playbook::{Until, scenes};
 use ordeal_runner::Plan;
 use ordeal_runner::checks::scenes::{beginning, node_of};
+use ordeal_store::logs::RunLogs;
 use ordeal_store::verdict::{FaultRecord, RECOVERY};
 use ordeal_system::Scene;
 use regex_lite::Regex;
@@ -297,11 +298,8 @@ impl Scenes {
                 .as_ref()
                 .filter(|_| at == 0 && !calls.has_new_files())
             {
-                let lines = ordeal_review::report::log_since(
-                    &ran.report.folder,
-                    node,
-                    began_ns.unsigned_abs(),
-                );
+                let logs = RunLogs::new(ran.folder.path(), &ran.report.folder.run);
+                let lines = logs.since(node, began_ns.unsigned_abs());
                 if !self
                     .signs
                     .get(sign)

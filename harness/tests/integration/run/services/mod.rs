@@ -60,9 +60,10 @@ fn stack() -> Option<Engine> {
         .map_err(|why| skip(&why))
         .ok()?;
     engine.folder.write("compose.yaml", COMPOSE);
-    engine
-        .folder
-        .write("main.go", include_str!("../../../fixtures/services/main.go"));
+    engine.folder.write(
+        "main.go",
+        include_str!("../../../fixtures/services/main.go"),
+    );
     let mut build = Command::new("go");
     build
         .args(["build", "-o", "image/jobs", "main.go"])
