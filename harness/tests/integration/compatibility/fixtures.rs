@@ -7,12 +7,13 @@ use std::process::Command;
 use crate::support::{Folder, Run, repository};
 
 /// The commits that made the fixtures, oldest first.
-pub(super) const COMMITS: [&str; 6] = ["1f8c1fa", RELEASE, SECOND, THIRD, FOURTH, LATEST];
+pub(super) const COMMITS: [&str; 7] = ["1f8c1fa", RELEASE, SECOND, THIRD, FOURTH, FIFTH, SIXTH];
 pub(super) const RELEASE: &str = "879a4dc2";
 pub(super) const SECOND: &str = "02189193";
 pub(super) const THIRD: &str = "fa31b004";
 pub(super) const FOURTH: &str = "43214305";
-pub(super) const LATEST: &str = "079faf56";
+pub(super) const FIFTH: &str = "079faf56";
+pub(super) const SIXTH: &str = "6e14dd7d";
 
 /// Copies the fixtures of a commit into a folder, whose store then has their runs.
 pub(super) fn copy(commit: &str, to: &Folder) {

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicU16, Ordering};
 
 use serde_json::{Value, json};
 
-use super::fixtures::{self, COMMITS};
-use crate::support::{Folder, Lab, Run, built, install, kill, read_json, wait_until};
+use super::fixtures::{self, COMMITS, SIXTH};
+use crate::support::{Folder, Lab, Run, built, install, kill, read, read_json, wait_until};
 
 /// A server on the loopback interface, which is killed when it is dropped.
 pub(super) struct Server {
@@ -32,11 +32,15 @@ impl Server {
 
     /// The only node of a cluster, with its data in `folder`.
     pub(super) fn node(program: &std::path::Path, folder: &Folder) -> Self {
+        Self::node_with(program, folder, &[])
+    }
+
+    fn node_with(program: &std::path::Path, folder: &Folder, flags: &[&str]) -> Self {
         Self::start("/ready", |http| {
             let (mut node, peer) = (Command::new(program), free_address());
             node.args(["serve", "--id", "1", "--http", http, "--peer", &peer]);
             node.args(["--member", &format!("1={peer},{http}"), "--data", "data"]);
-            node.current_dir(folder.path());
+            node.args(flags).current_dir(folder.path());
             node
         })
     }
@@ -124,6 +128,41 @@ fn a_node_starts_with_its_keys_sessions_and_leases() {
             json!(["snapshot", "log"]),
             "the retries changed nothing"
         );
+    }
+}
+
+#[test]
+fn a_node_with_several_groups_starts_with_its_large_numbers_and_sessions() {
+    let folder = fixtures::folder(SIXTH);
+    let mut tar = Command::new("tar");
+    tar.args(["-xzf", "node-groups.tar.gz"]);
+    tar.current_dir(folder.path()).exits(0);
+    let node = Server::node_with(&built("ordeal-node"), &folder, &["--groups", "4"]);
+
+    for line in read(&folder.join("answers.jsonl")).lines() {
+        let stored: Value = serde_json::from_str(line).expect("JSON");
+        let path = format!("/kv/{}", stored["key"].as_str().expect("a key"));
+        let answer = node.json("GET", &path, &[]);
+        for field in ["value", "revision"] {
+            assert_eq!(answer[field], stored[field], "{path}");
+        }
+    }
+
+    // A retry gets the stored answer, and adds nothing.
+    for part in ["snapshot", "log"] {
+        let stored = |what: &str| read_json(&folder.join(&format!("{part}-{what}.json")));
+        let session = format!("ordeal-session: {}", stored("session")["session"]);
+        for number in 1..=4 {
+            let sequence = format!("ordeal-sequence: {number}");
+            let add =
+                json!({"ops": [["add", format!("{part}{number}"), 9_007_199_254_740_993_u64]]});
+            let retry = ["-H", &session, "-H", &sequence, "-d", &add.to_string()];
+            let answer = node.json("POST", "/txn", &retry);
+            assert_eq!(
+                answer["results"],
+                stored(&format!("answer-{number}"))["results"]
+            );
+        }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::fixtures::{FOURTH, LATEST, THIRD};
+use super::fixtures::{FIFTH, FOURTH, SIXTH, THIRD};
 use crate::support::{Lab, Run, built, repository, wait_until};
 
 #[test]
@@ -13,7 +13,8 @@ fn a_cluster_without_a_record_is_operated_and_upgraded_with_nothing_lost() {
 #[test]
 fn a_cluster_with_a_record_is_operated_and_upgraded_with_nothing_lost() {
     operate(FOURTH);
-    operate(LATEST);
+    operate(FIFTH);
+    operate(SIXTH);
 }
 
 /// The cluster has the port 7001 and the voters n1, n3 and n4. n2 was removed, and still has its data.

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use super::fixtures::{self, FOURTH, LATEST, THIRD};
+use super::fixtures::{self, FIFTH, FOURTH, SIXTH, THIRD};
 use crate::support::{Lab, Run, assert_contains, read_json};
 use crate::ways::Site;
 
@@ -23,7 +23,7 @@ fn lab(commit: &str, summary: &str) -> Option<(Lab, Value)> {
 
 #[test]
 fn a_hunt_keeps_its_findings_and_goes_on() {
-    for commit in [THIRD, FOURTH, LATEST] {
+    for commit in [THIRD, FOURTH, FIFTH, SIXTH] {
         resume_hunt(commit);
     }
 }
@@ -62,7 +62,7 @@ fn resume_hunt(commit: &str) {
 
 #[test]
 fn a_hunt_keeps_the_strikes_of_its_scenes() {
-    for commit in [FOURTH, LATEST] {
+    for commit in [FOURTH, FIFTH, SIXTH] {
         open_scenes(commit);
     }
 }
@@ -81,7 +81,7 @@ fn open_scenes(commit: &str) {
 
 #[test]
 fn a_hunt_is_as_far_in_its_first_pass_as_it_was() {
-    let Some((lab, stored)) = lab(LATEST, "pass.json") else {
+    let Some((lab, stored)) = lab(FIFTH, "pass.json") else {
         return;
     };
     assert!(stored["pass"]["percent"].as_u64() > Some(0));
@@ -99,7 +99,7 @@ fn a_hunt_is_as_far_in_its_first_pass_as_it_was() {
 
 #[test]
 fn a_sweep_keeps_its_findings_and_goes_on() {
-    for commit in [THIRD, FOURTH, LATEST] {
+    for commit in [THIRD, FOURTH, FIFTH, SIXTH] {
         resume_sweep(commit);
     }
 }

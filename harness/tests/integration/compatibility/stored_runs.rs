@@ -6,7 +6,7 @@ use std::process::Command;
 use ordeal_control::journal;
 use serde_json::{Value, json};
 
-use super::fixtures::{self, COMMITS, FOURTH, LATEST, RELEASE, SECOND, THIRD};
+use super::fixtures::{self, COMMITS, FIFTH, FOURTH, RELEASE, SECOND, SIXTH, THIRD};
 use crate::support::{Folder, Lab, Run, assert_contains, install, read, read_json};
 
 /// The ops of a JSONL history.
@@ -59,7 +59,7 @@ fn runs_are_reported_and_rechecked_with_their_verdicts() {
 
 #[test]
 fn a_report_on_an_earlier_run_finds_its_first_violation_again() {
-    let folder = fixtures::folder(LATEST);
+    let folder = fixtures::folder(FIFTH);
     let run = fixtures::run(&folder, "invalid");
     let file = folder.join(&run).join("results.json");
     let stored = read(&file).replace("stale read", "misnamed read");
@@ -111,7 +111,7 @@ fn campaigns_are_listed_whole() {
 
 #[test]
 fn the_findings_point_to_the_unknown_runs_and_their_reasons() {
-    let folder = fixtures::folder(LATEST);
+    let folder = fixtures::folder(FIFTH);
     let text = |line| folder.ordeal(line).exits(0).stdout;
     assert!(!text("findings").contains("unknown"));
     let file = folder
@@ -129,7 +129,7 @@ fn the_findings_point_to_the_unknown_runs_and_their_reasons() {
 
 #[test]
 fn a_known_finding_keeps_its_id_and_stays_known() {
-    for commit in [FOURTH, LATEST] {
+    for commit in [FOURTH, FIFTH, SIXTH] {
         let folder = fixtures::folder(commit);
         let stored = read_json(&folder.join("findings.json"));
         let listed = folder.ordeal("findings --check --json").exits(0).json();
@@ -145,7 +145,7 @@ fn a_known_finding_keeps_its_id_and_stays_known() {
 
 #[test]
 fn triggers_losses_and_excuses_survive_a_recheck() {
-    let folder = fixtures::folder(&format!("{LATEST}/triggered"));
+    let folder = fixtures::folder(&format!("{FIFTH}/triggered"));
     let run = fixtures::run(&folder, "triggered");
     let stored = read_json(&folder.join(&run).join("results.json"));
     let again = folder.ordeal(&format!("recheck {run} --json")).exits(1);
@@ -166,8 +166,34 @@ fn triggers_losses_and_excuses_survive_a_recheck() {
 }
 
 #[test]
+fn runs_with_a_crash_a_stall_a_gap_and_groups_keep_their_facts() {
+    let folder = fixtures::folder(&format!("{SIXTH}/eventful"));
+    for (playbook, fact) in [
+        ("crash", "/figures/daemon_exits"),
+        ("stall", "/figures/stalls"),
+        ("gap", "/gaps"),
+        ("groups", "/faults"),
+    ] {
+        let run = fixtures::run(&folder, playbook);
+        let stored = read_json(&folder.join(&run).join("results.json"));
+        for format in ["text", "html", "junit", "markdown", "json", "svg"] {
+            let mut report = folder.ordeal(&format!("report {run} --format {format}"));
+            report.exits(0);
+        }
+
+        let again = folder.ordeal(&format!("recheck {run} --json")).attempt();
+        let again = again.json();
+        let values = leaves(fact, stored.pointer(fact).expect("the run has it"));
+        assert!(!values.is_empty(), "{playbook} has no {fact}");
+        for (pointer, value) in values {
+            assert_eq!(again.pointer(&pointer), Some(value), "{playbook} {pointer}");
+        }
+    }
+}
+
+#[test]
 fn a_mapping_gives_the_verdict_that_it_gave() {
-    let folder = fixtures::folder(&format!("{LATEST}/mapping"));
+    let folder = fixtures::folder(&format!("{FIFTH}/mapping"));
     let stored = read_json(&folder.join("report.json"));
     let mut check = folder.ordeal("check carts.csv --mapping carts.yaml --json");
     let report = check.exits(1).json();
@@ -191,8 +217,10 @@ fn histories_are_read_whole() {
         (THIRD, "history.blocks"),
         (FOURTH, "history.jsonl"),
         (FOURTH, "history.blocks"),
-        (LATEST, "history.jsonl"),
-        (LATEST, "history.blocks"),
+        (FIFTH, "history.jsonl"),
+        (FIFTH, "history.blocks"),
+        (SIXTH, "history.jsonl"),
+        (SIXTH, "history.blocks"),
     ] {
         let folder = fixtures::folder(commit);
         let read_back = folder.ordeal(&format!("history convert {file} -")).exits(0);
@@ -253,7 +281,7 @@ fn playbooks_system_files_and_client_programs_work() {
         return;
     };
     install("python3", "python3");
-    for commit in [RELEASE, SECOND, THIRD, FOURTH, LATEST] {
+    for commit in [RELEASE, SECOND, THIRD, FOURTH, FIFTH] {
         fixtures::copy(commit, &lab.folder);
         lab.ordeal("playbook lint own/own-test.yaml").exits(0);
         lab.ordeal("try own/own.yaml").exits(0);
