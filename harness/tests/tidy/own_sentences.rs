@@ -19,7 +19,7 @@ const READERS: &[(&str, &str)] = &[
     ("store/src/verdict/server_error/", "the logs of servers"),
     ("runner/src/checks/crashes/signs.rs", "the logs of servers"),
     (
-        "operator/src/survivors/former.rs",
+        "operator/src/raft_node/survivors/former.rs",
         "the nodes of earlier releases",
     ),
     ("runner/src/bench.rs", "HTTP requests"),
