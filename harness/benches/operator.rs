@@ -52,7 +52,9 @@ fn print(what: &str, values: impl Iterator<Item = f64>) {
 
 fn status() {
     let hosts = Hosts::up_with(5, &[]).expect("this needs root");
-    hosts.ordeal("cluster deploy --on hosts.yaml").exits(0);
+    hosts
+        .ordeal("cluster deploy --insecure --on hosts.yaml")
+        .exits(0);
     let status = || seconds(hosts.ordeal("cluster status --on hosts.yaml"));
     let login = || {
         let mut ssh = hosts.command("ssh");
@@ -81,7 +83,9 @@ fn status() {
 
 fn large_state() {
     let hosts = Hosts::up(&[]).expect("this needs root");
-    hosts.ordeal("cluster deploy --on hosts.yaml").exits(0);
+    hosts
+        .ordeal("cluster deploy --insecure --on hosts.yaml")
+        .exits(0);
     support::load::fill(&hosts, 1_000);
     let gap_during = |verb: &str| {
         let load = Load::paced(&hosts, Api::RaftNode, Duration::from_millis(10));
@@ -105,7 +109,7 @@ fn large_state() {
 fn moves() {
     let hosts = Hosts::up_with(6, &[]).expect("this needs root");
     hosts
-        .ordeal("cluster deploy n1 n2 n3 --on hosts.yaml")
+        .ordeal("cluster deploy --insecure n1 n2 n3 --on hosts.yaml")
         .exits(0);
     let gaps = ["n4 n5 n6", "n1 n2 n3"]
         .iter()
@@ -127,7 +131,7 @@ fn backups() {
     const VALUE_BYTES: usize = 100_000;
     let hosts = Hosts::up(&[]).expect("this needs root");
     let ordeal = |line: &str| seconds(hosts.ordeal(&format!("{line} --on hosts.yaml")));
-    ordeal("cluster deploy");
+    ordeal("cluster deploy --insecure");
     // Longer than the window of gzip, so that nothing compresses.
     let value: Vec<u8> = rand::random_iter().take(VALUE_BYTES).collect();
     std::fs::write(hosts.folder.join("value"), value).expect("a folder");

@@ -30,6 +30,13 @@ install:
       - {when: "version and version is startingwith('3.4.')", conda: "etcd=={{ version }}"}
       - {when: version, go: "go.etcd.io/etcd/server/v3@v{{ version }}"}
       - {packages: {etcd-server: etcd}}
+    etcdctl:                    # for backups; the package of conda-forge has it
+      - {when: "version == '3.4.23'", debian: etcd-client/bookworm=3.4.23}
+      - {when: "release == 'trixie' and not server", go: go.etcd.io/etcd/etcdctl/v3@v3.5.16}
+      - {when: "version and version is not startingwith('3.4.')", go: "go.etcd.io/etcd/etcdctl/v3@v{{ version }}"}
+    etcdutl:                    # exists from 3.5 on
+      - {when: "release == 'trixie' and not server", go: go.etcd.io/etcd/etcdutl/v3@v3.5.16}
+      - {when: "version and version is not startingwith('3.4.')", go: "go.etcd.io/etcd/etcdutl/v3@v{{ version }}"}
   build:
     when: failpoints
     packages:
@@ -175,14 +182,31 @@ members:
 
 # Needs etcdctl on the hosts, and from 3.5 on etcdutl. Debian has them in `etcd-client`.
 backup:
-  save:
+  sources: [etcdctl, etcdutl]
+  check:                        # an older tool accepts a newer snapshot, and makes a folder at which the server panics
     - env
-    - &tools "PATH={{ sources.etcd ~ '/bin:' if sources.etcd else '' }}/usr/local/bin:/usr/bin:/bin"
+    - &tools >-
+      PATH={% for folder in [sources.etcdutl, sources.etcdctl, sources.etcd] if folder %}{{ folder }}/bin:{{ folder }}/usr/bin:{%
+      endfor %}/usr/local/bin:/usr/bin:/bin
     - sh
     - -ec
     - |
-      command -v etcdctl >/dev/null || { echo "etcdctl is missing; on Debian, install etcd-client" >&2; exit 1; }
-      etcdctl snapshot save "$0" "$@" >&2
+      needed=$(echo "$ORDEAL_SERVER_VERSION" | cut -d. -f1,2)
+      command -v etcdctl >/dev/null || { echo "etcdctl is missing; install that of etcd $needed" >&2; exit 1; }
+      tool=$(command -v etcdutl || echo etcdctl)
+      found=$("$tool" version | sed -n '1s/.*version: //p' | cut -d. -f1,2)
+      if [ "$(printf '%s\n' "$needed" "$found" | sort -V | head -n 1)" != "$needed" ]; then
+        echo "$tool is of etcd $found, and cannot restore the data of $needed; install etcdctl and etcdutl of $needed" >&2
+        exit 1
+      fi
+      "$tool" snapshot restore --help | grep -q bump-revision ||
+        echo "$tool has no --bump-revision, so revisions are issued again, and clients that hold one must be restarted"
+  save:
+    - env
+    - *tools
+    - sh
+    - -ec
+    - 'etcdctl snapshot save "$0" "$@" >&2'
     - "{{ file }}"
     - --endpoints={{ node.address }}:{{ client_port }}
   verify:                       # only a restore checks the snapshot's hash
@@ -202,8 +226,6 @@ backup:
       revision=$("$tool" snapshot status "$0" -w fields | sed -n 's/^"Revision" : //p')
       if "$tool" snapshot restore --help | grep -q bump-revision; then
         set -- "$@" --mark-compacted --bump-revision=$((now - revision))
-      else
-        echo "warning: $tool has no --bump-revision, so revisions after $revision are issued again; restart all clients"
       fi
       "$tool" snapshot restore "$0" --data-dir="$0.new" --initial-cluster-token="$now" "$@" >&2
       mv "$0.new/member" /var/lib/ordeal/etcd/

@@ -50,6 +50,9 @@ daemon:
     - {for: failpoints, args: [--failpoint, "{{ item }}"]}
     - {when: "prefer and prefer != node.name", args: [--priority, low]}
     - {for: flags, args: ["{{ item }}"]}
+  env:                          # for tests; `ordeal cluster deploy` founds a cluster once, and adds TLS
+    ORDEAL_NODE_FOUND: "true"
+    ORDEAL_NODE_INSECURE_CLIENTS: "true"
   log: /var/log/ordeal-node.log
   trace: ORDEAL_NODE_TRACE    # for the flight recorder
   user: ordeal-node           # in operated clusters
@@ -120,7 +123,7 @@ gauges:                       # read once a second during a run
   http: {path: /status}
   answers: {term: json.term, commit: json.commit, applied: json.applied}
 
-members:
+members:                      # with `force`, because Ordeal judges the quorum itself, and some tests give it up
   view:
     http: {path: /status}
     voters: json.groups[group or 0].configuration.voters
@@ -133,36 +136,36 @@ members:
     lag: (json.groups[group or 0].progress | selectattr("id", "eq", target.id) | first).lag
   add:                        # becomes a voter before it has the log
     method: POST
-    path: /members
+    path: /members?force=true
     headers: {content-type: application/json}
     body: >-
       {"group":{{ group | tojson }},"changes":[{"add_voter":{"id":{{ target.id }},
       "peer":"{{ target.peer_address }}:{{ peer_port }}","http":"{{ target.address }}:{{ http_port }}"}}]}
   add-learner:
     method: POST
-    path: /members
+    path: /members?force=true
     headers: {content-type: application/json}
     body: >-
       {"group":{{ group | tojson }},"changes":[{"add_learner":{"id":{{ target.id }},
       "peer":"{{ target.peer_address }}:{{ peer_port }}","http":"{{ target.address }}:{{ http_port }}"}}]}
   promote:
     method: POST
-    path: /members
+    path: /members?force=true
     headers: {content-type: application/json}
     body: '{"group":{{ group | tojson }},"changes":[{"promote":{{ target.id }}}]}'
   demote:
     method: POST
-    path: /members
+    path: /members?force=true
     headers: {content-type: application/json}
     body: '{"group":{{ group | tojson }},"changes":[{"demote":{{ target.id }}}]}'
   remove:
     method: POST
-    path: /members
+    path: /members?force=true
     headers: {content-type: application/json}
     body: '{"group":{{ group | tojson }},"changes":[{"remove":{{ target.id }}}]}'
   replace:                    # in one step, through a joint configuration
     method: POST
-    path: /members
+    path: /members?force=true
     headers: {content-type: application/json}
     body: '{"group":{{ group | tojson }},"changes":[{"promote":{{ target.id }}},{"remove":{{ other.id }}}]}'
   transfer:
@@ -172,12 +175,12 @@ members:
     body: '{"group":{{ group | tojson }},"to":{{ target.id }}}'
   readmit:                    # after its disk was lost
     method: POST
-    path: /members
+    path: /members?force=true
     headers: {content-type: application/json}
     body: '{"changes":[{"readmit":{{ target.id }}}]}'
   readdress:                  # both at once, so the voters stay the same
     method: POST
-    path: /members
+    path: /members?force=true
     headers: {content-type: application/json}
     body: >-
       {"changes":[{"remove":{{ target.id }}},

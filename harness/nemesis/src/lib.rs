@@ -140,6 +140,26 @@ pub struct Healed {
     pub last_starts: BTreeMap<String, u64>,
 }
 
+/// A fault whose nodes are chosen, and which is not installed yet.
+#[derive(Debug)]
+pub struct Aimed {
+    settled: Fault,
+    plan: Plan,
+    /// The leader, if the fault is aimed at it.
+    leader: Option<String>,
+}
+
+impl Aimed {
+    pub fn targets(&self) -> &[String] {
+        &self.plan.targets
+    }
+
+    /// Empty unless the fault is a partition.
+    pub fn grudge(&self) -> &Grudge {
+        &self.plan.grudge
+    }
+}
+
 impl Nemesis {
     /// Creates a nemesis for a cluster. `daemons` maps each host to the daemon under test.
     pub fn new(
@@ -266,6 +286,18 @@ impl Nemesis {
         group: Option<&Group>,
         rng: &mut impl Rng,
     ) -> Result<Installed, NemesisError> {
+        let aimed = self.aim(fault, there, group, rng).await?;
+        self.install_aimed(aimed).await
+    }
+
+    /// The first half of [`install_at`](Self::install_at): makes all choices, and disturbs no node.
+    pub async fn aim(
+        &self,
+        fault: &Fault,
+        there: Option<String>,
+        group: Option<&Group>,
+        rng: &mut impl Rng,
+    ) -> Result<Aimed, NemesisError> {
         self.check_contained(fault)?;
         self.prepare().await?;
         let kind = fault.as_kind();
@@ -292,6 +324,21 @@ impl Nemesis {
             plan.description = format!("{role} on {}", plan.description);
             plan.role = Some(role.to_owned());
         }
+        let is_target = |leader: &String| kind.targets_leader() && plan.targets.contains(leader);
+        Ok(Aimed {
+            leader: view.leader.filter(is_target),
+            settled,
+            plan,
+        })
+    }
+
+    /// The second half of [`install_at`](Self::install_at).
+    pub async fn install_aimed(&self, aimed: Aimed) -> Result<Installed, NemesisError> {
+        let Aimed {
+            settled,
+            plan,
+            leader,
+        } = aimed;
         let began = std::time::Instant::now();
         let (id, notes) = self.execute(&plan).await.map_err(|mut error| {
             if let NemesisError::Indefinite { attempt, .. } = &mut error {
@@ -303,13 +350,12 @@ impl Nemesis {
             }
             error
         })?;
-        let is_target = |leader: &String| kind.targets_leader() && plan.targets.contains(leader);
         Ok(Installed {
             took: began.elapsed(),
             id,
-            kind: fault.kind(),
-            is_over: fault.properties().is_instant,
-            leader: view.leader.filter(is_target),
+            kind: settled.kind(),
+            is_over: settled.properties().is_instant,
+            leader,
             settled,
             targets: plan.targets,
             grudge: plan.grudge,

@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 use ordeal_control::lock::{ClusterLock, Use};
 use ordeal_control::stderr::Reminder;
-use ordeal_doctor::consent;
 use ordeal_store::exit::Unfinished;
 use ordeal_system::{Change, ChangeStep, Configuration};
 
@@ -71,11 +70,13 @@ impl Job<'_> {
         self.switch(&mut turn, purpose).await?;
         let seen = self.look(wish).await?;
         let seen_at = Instant::now();
-        let plan = plan(&seen, wish).map_err(Refusal::into_error)?;
+        let mut plan = plan(&seen, wish).map_err(Refusal::into_error)?;
+        let mut objections = Vec::new();
         for planned in &plan.steps {
-            let checked = Box::pin(self.check_needs(&planned.step, &seen)).await;
+            let checked = Box::pin(self.check_needs(&planned.step, &seen, &mut objections)).await;
             checked.context("nothing was changed")?;
         }
+        plan.object(objections);
         self.announce(wish, &plan)?;
         if self.dry_run {
             return Ok(Outcome {
@@ -84,14 +85,6 @@ impl Job<'_> {
             });
         }
         self.authorize(&plan.objections()).await?;
-        if let Some(node) = plan.last_copy().filter(|_| plan.objections().is_empty()) {
-            let risk = format!("{node} will have the only copy of the data");
-            if consent::has_user() {
-                self.confirm(&[risk]).await?;
-            } else {
-                self.user.tell(Event::Note(&format!("warning: {risk}")));
-            }
-        }
 
         let (mut change, mut effects) = (history::Change::begin(), Effects::default());
         let (start, control) = (Instant::now(), &self.operator.control);
@@ -300,8 +293,13 @@ impl Job<'_> {
         .into()
     }
 
-    /// Fails if a step lacks a file, a tool or a folder. Changes nothing.
-    async fn check_needs(&self, step: &Step, seen: &Snapshot) -> anyhow::Result<()> {
+    /// Fails if a step lacks a file, a tool or a folder. Changes nothing, and adds the objections of the tools.
+    async fn check_needs(
+        &self,
+        step: &Step,
+        seen: &Snapshot,
+        objections: &mut Vec<String>,
+    ) -> anyhow::Result<()> {
         match step {
             Step::Restart(renewal, node) => self.check_renewal(renewal, node, seen).await,
             Step::Wipe(nodes) | Step::SetAside(nodes) => self.check_data(nodes, seen).await,
@@ -315,9 +313,9 @@ impl Job<'_> {
             Step::Found(nodes) => self.check_founders(nodes).await,
             Step::Install(nodes) => self.check_joiners(nodes, seen).await,
             Step::Relocate(_) => self.check_issuer(),
-            Step::Backup { file, .. } => self.new_backup(file).map(drop),
+            Step::Backup { file, node, .. } => self.check_backup(file, node).await,
             Step::Restore { node, .. } => {
-                self.check_restore(node, seen).await?;
+                objections.extend(self.check_restore(node, seen).await?);
                 self.check_data(&step.sets_aside(), seen).await
             }
             Step::Recover { others, .. } => self.check_data(others, seen).await,

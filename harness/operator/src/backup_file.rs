@@ -4,7 +4,7 @@
 //! `ordeal backup VERSION DIGEST MANIFEST`. The second is a tar archive of the node's data folder, or of
 //! what `backup.save` of its system file has written. So `tar -xzf` unpacks a backup like any other archive.
 //!
-//! A backup of version 1 has only the archive, and its manifest is a second file, `FILE.json`.
+//! From version 3 on, the manifest has the record of the cluster. A backup of version 1 has only the archive, and its manifest is a second file, `FILE.json`.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader, Read as _, Seek as _, SeekFrom};
@@ -16,7 +16,10 @@ use ordeal_control::digest::sha256;
 use serde::{Deserialize, Serialize};
 use tempfile::NamedTempFile;
 
-const VERSION: &str = "2";
+use crate::record::Record;
+
+/// A program that only knows version 2 would restore a cluster without its protection.
+const VERSION: u32 = 3;
 
 /// The header of a gzip member with a comment (RFC 1952), and the first words of the comment.
 const START: &[u8] = b"\x1f\x8b\x08\x10\0\0\0\0\0\x03ordeal backup ";
@@ -47,6 +50,18 @@ pub struct Manifest {
     pub bytes: u64,
     /// The digest of the same bytes.
     pub sha256: String,
+    /// The record of a deployed cluster. It has secrets, so it is only written to the file, and never shown.
+    #[serde(skip)]
+    pub(crate) record: Option<Box<Record>>,
+}
+
+/// A manifest as the file has it.
+#[derive(Serialize, Deserialize)]
+struct StoredManifest {
+    #[serde(flatten)]
+    manifest: Manifest,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    record: Option<Box<Record>>,
 }
 
 impl Manifest {
@@ -72,9 +87,13 @@ impl Manifest {
             sha256: sha256(&[]),
             ..self.clone()
         };
-        let mut json = serde_json::to_vec(self)?;
-        json.resize(serde_json::to_vec(&longest)?.len(), b' ');
-        let words = format!("{VERSION} {} ", sha256(&json));
+        let encode = |mut manifest: Self| {
+            let record = manifest.record.take();
+            serde_json::to_vec(&StoredManifest { manifest, record })
+        };
+        let mut json = encode(self.clone())?;
+        json.resize(encode(longest)?.len(), b' ');
+        let words = format!("{VERSION} {} ", digest_of(VERSION, &json));
         Ok([START, words.as_bytes(), &json, b"\0", EMPTY_CONTENT].concat())
     }
 }
@@ -154,23 +173,45 @@ fn parse_header(file: &Path, rest: &[u8]) -> Result<Manifest, BackupError> {
     let end = rest.iter().position(|byte| *byte == 0);
     let (comment, rest) = rest.split_at(end.ok_or_else(damaged)?);
     let comment = str::from_utf8(comment).map_err(|_| damaged())?;
-    match comment.splitn(3, ' ').collect::<Vec<_>>()[..] {
-        [VERSION, digest, json]
-            if digest == sha256(json.as_bytes()) && &rest[1..] == EMPTY_CONTENT =>
-        {
-            serde_json::from_str(json).map_err(|_| damaged())
-        }
-        [version, ..] if version != VERSION => {
-            let (file, version) = (file.to_owned(), version.parse().map_err(|_| damaged())?);
-            Err(BackupError::Newer { file, version })
-        }
-        _ => Err(damaged()),
+    let mut words = comment.splitn(3, ' ');
+    let version = words
+        .next()
+        .unwrap_or_default()
+        .parse()
+        .map_err(|_| damaged())?;
+    if version > VERSION {
+        let file = file.to_owned();
+        return Err(BackupError::Newer { file, version });
+    }
+
+    let (digest, json) = words.next().zip(words.next()).ok_or_else(damaged)?;
+    if version < 2 || digest != digest_of(version, json.as_bytes()) || &rest[1..] != EMPTY_CONTENT {
+        return Err(damaged());
+    }
+    let StoredManifest { manifest, record } = serde_json::from_str(json).map_err(|_| damaged())?;
+    Ok(Manifest { record, ..manifest })
+}
+
+/// From version 3 on, the digest of a manifest also covers the version.
+fn digest_of(version: u32, json: &[u8]) -> String {
+    match version {
+        2 => sha256(json),
+        _ => sha256(&[version.to_string().as_bytes(), json].concat()),
     }
 }
 
 fn manifest_file(file: &Path) -> PathBuf {
+    with_suffix(file, ".json")
+}
+
+/// The place to which a backup moves when a new one takes its name.
+pub(crate) fn previous(file: &Path) -> PathBuf {
+    with_suffix(file, ".previous")
+}
+
+fn with_suffix(file: &Path, suffix: &str) -> PathBuf {
     let mut name = file.as_os_str().to_owned();
-    name.push(".json");
+    name.push(suffix);
     name.into()
 }
 
@@ -225,18 +266,20 @@ impl NewBackup {
         Ok(self.temporary.path())
     }
 
-    /// Gives the sealed file its name.
+    /// Gives the sealed file its name. With `overwrite`, a backup that has this name becomes the [`previous`] one.
     pub(crate) fn publish(self, overwrite: bool) -> io::Result<()> {
         let folder = File::open(self.folder())?;
-        let replaces_two_files = self.file.exists() && separate_manifest(&self.file).is_ok();
-        if overwrite {
-            self.temporary.persist(&self.file)?;
-        } else {
-            self.temporary.persist_noclobber(&self.file)?;
+        if overwrite && self.file.exists() {
+            let previous = previous(&self.file);
+            let has_two_files = |file: &Path| file.exists() && separate_manifest(file).is_ok();
+            if has_two_files(&self.file) {
+                fs::rename(manifest_file(&self.file), manifest_file(&previous))?;
+            } else if has_two_files(&previous) {
+                fs::remove_file(manifest_file(&previous))?;
+            }
+            fs::rename(&self.file, previous)?;
         }
-        if replaces_two_files {
-            fs::remove_file(manifest_file(&self.file))?;
-        }
+        self.temporary.persist_noclobber(&self.file)?;
         folder.sync_all()
     }
 }
@@ -283,9 +326,9 @@ mod tests {
                 assert!(Backup::read(&file).is_err(), "byte {at}");
             }
         }
-        fs::write(&file, [START, b"3 other\0"].concat()).unwrap();
+        fs::write(&file, [START, b"4 other\0"].concat()).unwrap();
         let error = Backup::read(&file).unwrap_err().to_string();
-        assert!(error.contains("version 3; use a newer ordeal"), "{error}");
+        assert!(error.contains("version 4; use a newer ordeal"), "{error}");
     }
 
     #[test]
@@ -310,6 +353,11 @@ mod tests {
         assert!(write(&file, false).is_err());
         assert_eq!(Backup::read(&file).unwrap().manifest, manifest());
         write(&file, true).unwrap();
-        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
+        assert_eq!(Backup::read(&previous(&file)).unwrap().manifest, manifest());
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 3);
+
+        write(&file, true).unwrap();
+        assert_eq!(fs::read(previous(&file)).unwrap(), fs::read(&file).unwrap());
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 2);
     }
 }

@@ -1,6 +1,7 @@
 //! Connects a command to its cluster.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use ordeal_control::Control;
 use ordeal_control::lock::{ClusterLock, Use};
@@ -12,6 +13,9 @@ use super::observe::discover;
 use super::site::Site;
 use super::steps::Steps;
 use super::target::{Target, record};
+
+/// How long a command that waits for another one does so.
+const WAIT_MAX: Duration = Duration::from_secs(60 * 60);
 
 impl Target {
     /// Connects to all hosts that can be reached, and asks them for their cluster. It must have been entered.
@@ -49,6 +53,9 @@ impl Target {
             let control = Arc::new(control);
             // Before the record is read, so that two commands never give out the same id.
             let _lock = match lock {
+                Some(lock) if self.waits => {
+                    Some(steps.lock_within(&control, lock, WAIT_MAX).await?)
+                }
                 Some(lock) => Some(ClusterLock::acquire(&control, lock).await?),
                 None => None,
             };

@@ -4,23 +4,19 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use ordeal_control::cluster::{Cluster, Host};
-use ordeal_store::exit::Refused;
+use ordeal_control::cluster::Host;
 use serde::Serialize;
 
 use super::Operator;
 use super::backup_file::{Backup, Manifest};
 use super::daemons::DaemonState;
+use super::gate;
 use super::steps::Steps;
 use super::target::{Target, hosts};
 
-/// Shows risks to the user, and fails unless the user accepts them. It may block.
-pub type Confirm = fn(&Cluster, &[String]) -> anyhow::Result<()>;
-
-/// Whoever follows a command, and answers its questions.
+/// Whoever follows a command.
 pub trait User {
     fn tell(&self, event: Event<'_>);
-    fn confirmation(&self) -> Confirm;
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -101,6 +97,8 @@ pub struct Effects {
     pub set_aside: Vec<SetAside>,
     pub backup: Option<Taken>,
     pub founded: Founded,
+    /// True if the new cluster has an authority of its own.
+    pub issues_certificates: bool,
     /// The commands that give the deployed nodes a vote.
     pub next_commands: Vec<String>,
 }
@@ -146,23 +144,7 @@ impl Job<'_> {
 
     /// Refuses a command with risks, unless it is forced and the user confirms.
     pub(super) async fn authorize(&self, risks: &[String]) -> anyhow::Result<()> {
-        if risks.is_empty() {
-            return Ok(());
-        }
-        if !self.force {
-            let why = risks.join("; ");
-            return Err(Refused(format!("refused: {why}; use --force to override")).into());
-        }
-        self.confirm(risks).await
-    }
-
-    pub(super) async fn confirm(&self, risks: &[String]) -> anyhow::Result<()> {
-        // On a thread of its own, so that Ctrl-C can end the command while it waits for the answer.
-        let (cluster, risks) = (self.operator.cluster.clone(), risks.to_vec());
-        let (confirm, (sender, answer)) =
-            (self.user.confirmation(), tokio::sync::oneshot::channel());
-        std::thread::spawn(move || sender.send(confirm(&cluster, &risks)));
-        answer.await?
+        gate::authorize(self.operator.cluster, risks, self.force).await
     }
 }
 

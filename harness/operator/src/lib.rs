@@ -3,7 +3,7 @@
 //! The cluster is the truth, and an inventory only says how to reach its hosts. [`observe`] asks the hosts for
 //! their [`record`] and the nodes for their members, and [`identity`] decides which node each host is. Every
 //! command that changes something is a wish, which [`plan`] turns into steps or a refusal, and [`apply`]
-//! carries out. The [`actions`] that take the steps decide nothing about their safety.
+//! carries out once the [`gate`] has let it pass. The [`actions`] that take the steps decide nothing about their safety.
 //!
 //! Everything works on any system that a YAML file describes, except for the two modules called `raft_node`.
 //!
@@ -20,6 +20,7 @@ pub mod apply;
 mod backup_file;
 mod connect;
 pub mod daemons;
+pub mod gate;
 pub mod health;
 pub mod hosts;
 mod identity;
@@ -43,7 +44,7 @@ use ordeal_control::daemon::{Daemon, State};
 use ordeal_control::{Control, ControlError, Session};
 use ordeal_system::{Deployment, Members, Node, Observation, Probes, System};
 
-pub use self::actions::backup;
+pub use self::actions::{backup, credentials};
 use self::daemons::{DaemonState, Verb};
 use self::identity::Standing;
 pub use self::observe::Facts;

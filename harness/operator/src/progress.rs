@@ -35,6 +35,7 @@ fn noun(renewal: &Renewal) -> &'static str {
         Renewal::Nothing => "restart",
         Renewal::Program(_) => "upgrade",
         Renewal::Parameters(_) => "change",
+        Renewal::Credentials { .. } => "renewal",
     }
 }
 
@@ -50,7 +51,7 @@ impl Progress<'_> {
             Wish::Control(verb, nodes) => command_line(verb.name(), nodes, force),
             Wish::Restart(renewal, _) => {
                 let words = match renewal {
-                    Renewal::Nothing => "restart".into(),
+                    Renewal::Nothing | Renewal::Credentials { .. } => "restart".into(),
                     Renewal::Program(file) => format!("upgrade --binary {}", quoted(file)),
                     Renewal::Parameters(all) => all
                         .iter()
@@ -75,6 +76,9 @@ impl Progress<'_> {
                             .map_or_else(|| value.to_string(), str::to_owned),
                     );
                 }
+                if self.target.is_insecure {
+                    words += " --insecure";
+                }
                 command_line(&words, nodes, true)
             }
             Wish::Change(request) => request.again(),
@@ -88,6 +92,8 @@ impl Progress<'_> {
                 format!("`ordeal members set {}{retire}{group}`", nodes.join(" "))
             }
             Wish::ReplaceSecret => command_line("replace-secret", &[], force),
+            Wish::Credentials if self.target.closes => command_line("secure", &[], force),
+            Wish::Credentials => command_line("renew", &[], force),
             Wish::Leaders(_) => "`ordeal members rebalance`".into(),
             Wish::Backup { file, .. } => {
                 command_line(&format!("backup {}", quoted(file)), &[], force)

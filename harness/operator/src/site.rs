@@ -9,13 +9,13 @@ use futures::future::join_all;
 use ordeal_control::Control;
 use ordeal_control::cluster::{Cluster, Host};
 use ordeal_store::exit::UsageError;
-use ordeal_system::{ClusterTrust, Node, System, check_parameters};
+use ordeal_system::{ClusterTrust, Node, OpenHosts, System, check_parameters};
 use ordeal_yaml::source::Source;
 
 use super::identity::clusters::Origin;
 use super::identity::{Identity, Standing};
-use super::raft_node::never_leads;
-use super::record::{Entry, Parameters, Record, Setup};
+use super::raft_node::{never_leads, protection};
+use super::record::{Entry, Parameters, Protection, Record, Setup};
 use super::target::setup_of;
 
 const UNKNOWN: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::UNSPECIFIED); 2];
@@ -55,6 +55,8 @@ pub(super) struct Recipe {
     pub(super) source: Source,
     pub(super) parameters: Parameters,
     pub(super) trust: Option<ClusterTrust>,
+    pub(super) protection: Protection,
+    pub(super) open_hosts: OpenHosts,
 }
 
 impl Recipe {
@@ -66,7 +68,7 @@ impl Recipe {
                 text: setup.text.clone(),
             },
             parameters: setup.parameters.clone(),
-            trust: self.trust.clone(),
+            ..self.clone()
         }
     }
 
@@ -80,23 +82,32 @@ impl Recipe {
         let mut system =
             ordeal_system::compile(&self.source, &parameters, nodes).map_err(UsageError::wrap)?;
         check_parameters(&system.definition, &parameters).map_err(|(_, why)| UsageError(why))?;
-        // Earlier releases recorded the shipped system files without `backup` and `health.stored`, or without all of `health`.
-        if system
-            .definition
+        // Earlier releases recorded the shipped system files without `backup.check`, `health.stored`, or these whole sections.
+        let definition = &system.definition;
+        let lacks_stored = definition
             .health
             .iter()
-            .all(|health| health.stored.is_none())
+            .all(|health| health.stored.is_none());
+        let lacks_check = definition
+            .backup
+            .iter()
+            .any(|backup| backup.check.is_none());
+        if (lacks_stored || lacks_check)
             && let Ok(present) =
                 ordeal_system::find(&system.definition.name, std::path::Path::new("/"))
             && ordeal_system::shipped::is_edition_of(&self.source.file, &present.file)
             && present.text != self.source.text
             && let Ok(present) = ordeal_system::compile(&present, &parameters, system.nodes.clone())
         {
-            system.definition.backup = system.definition.backup.or(present.definition.backup);
+            system.definition.backup = present.definition.backup.or(system.definition.backup);
             match (&mut system.definition.health, present.definition.health) {
                 (Some(own), Some(present)) => own.stored = present.stored,
                 (own, present) => *own = own.take().or(present),
             }
+        }
+        system.include_backup_tools();
+        if let Some(admin_token) = self.protection.admin_token() {
+            system = protection::close(system, admin_token, &self.open_hosts)?;
         }
         if let (Some(tls), Some(trust)) = (&system.tls, &self.trust) {
             tls.use_cluster(trust);
@@ -226,11 +237,26 @@ impl Site {
         let mut never_leading = self.never_leading.borrow_mut();
         never_leading.remove(node);
         never_leading.extend(never_leads(command).then(|| node.to_owned()));
+        if let Some(host) = self.cluster.host(node) {
+            self.recipe
+                .open_hosts
+                .set(host.address, !protection::has_tls(command));
+        }
     }
 
     /// True for a cluster that an operator has deployed.
     pub fn is_operated(&self) -> bool {
         !self.is_test && !self.clusters.is_empty()
+    }
+
+    /// True if a deployed cluster accepts the certificates that test runs leave on other hosts.
+    pub(super) fn accepts_tests(&self) -> bool {
+        self.is_operated()
+            && self
+                .recipe
+                .trust
+                .as_ref()
+                .is_some_and(ClusterTrust::accepts_tests)
     }
 
     /// The hosts whose nodes are in the record.

@@ -7,7 +7,7 @@
 //! A command checks the quorum and acts under one lock on the hosts. `restart`, `upgrade` and the changes of
 //! members release this lock between two nodes and while a learner catches up, and check again before they
 //! continue. Only one of `restart`, `upgrade`, `wipe`, `backup`, `recover`, `deploy` and `members` runs at a
-//! time; a second one is refused.
+//! time; a second one is refused, except that a backup waits.
 
 use std::cell::RefCell;
 use std::pin::pin;
@@ -146,11 +146,21 @@ impl Steps {
 
     /// Waits for the steps of other commands, and locks the cluster for a check and its action.
     pub async fn turn(&self, control: &Arc<Control>, purpose: Use) -> anyhow::Result<ClusterLock> {
+        self.lock_within(control, purpose, TURN_TIMEOUT).await
+    }
+
+    /// Locks the cluster as soon as no other command is in the way.
+    pub(crate) async fn lock_within(
+        &self,
+        control: &Arc<Control>,
+        purpose: Use,
+        limit: Duration,
+    ) -> anyhow::Result<ClusterLock> {
         let (start, mut is_announced) = (Instant::now(), false);
         loop {
             match ClusterLock::try_acquire(control, purpose).await {
                 Ok(lock) => return Ok(lock),
-                Err(LockError::InUse { holder, .. }) if start.elapsed() < TURN_TIMEOUT => {
+                Err(LockError::InUse { holder, .. }) if start.elapsed() < limit => {
                     if !is_announced && start.elapsed() > SILENT_WAIT {
                         note(format_args!("waiting for {holder}"));
                         is_announced = true;

@@ -16,10 +16,15 @@ use ordeal_system::{Node, System, check_parameters};
 use ordeal_yaml::source::Source;
 use serde_json::Value;
 
+use super::backup_file::Backup;
 use super::record::Setup;
 
 /// The hosts that the user has named, and what the user says about their system. The hosts know better.
 #[derive(Debug)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "independent options of a command"
+)]
 pub struct Target {
     /// As the inventory has it.
     pub cluster: Cluster,
@@ -31,6 +36,14 @@ pub struct Target {
     /// The Raft group that the command is about.
     pub group: Option<u64>,
     pub choice: ClusterChoice,
+    /// True if a new cluster may be open to everybody who can reach it.
+    pub is_insecure: bool,
+    /// True if the command closes the cluster.
+    pub closes: bool,
+    /// True if the command waits for that of another operator, instead of being refused.
+    pub waits: bool,
+    /// The system file in the backup that is restored. It stands in for the one on this machine.
+    restored: Option<Source>,
     local: OnceCell<Arc<System>>,
 }
 
@@ -58,6 +71,10 @@ impl Target {
             parameters,
             group: None,
             choice: ClusterChoice::Only,
+            is_insecure: false,
+            closes: false,
+            waits: false,
+            restored: None,
             local: OnceCell::new(),
             cluster,
         }
@@ -67,12 +84,47 @@ impl Target {
         !self.is_named && self.name != "raft-node"
     }
 
+    /// Makes the system and the parameters in a backup those of the command, unless the user has named others.
+    pub fn adopt(&mut self, backup: &Backup) -> anyhow::Result<()> {
+        let Some(record) = &backup.manifest.record else {
+            return Ok(());
+        };
+        let entry = record.entry(backup.manifest.node);
+        let mut parameters = record.system.parameters.clone();
+        parameters.extend(entry.into_iter().flat_map(|entry| entry.parameters.clone()));
+
+        if self.is_named {
+            let named = system_on(&self.name, &BTreeMap::new(), &self.cluster)?;
+            parameters.retain(|name, _| named.parameters.contains_key(name));
+        } else {
+            self.restored = Some(Source {
+                file: record.system.file.clone(),
+                text: record.system.text.clone(),
+            });
+        }
+        parameters.append(&mut self.parameters);
+        self.parameters = parameters;
+        Ok(())
+    }
+
+    /// True if the command is about the system of [`local`](Self::local), whichever runs on the hosts.
+    pub fn chooses_system(&self) -> bool {
+        self.is_named || self.restored.is_some()
+    }
+
+    /// The system file of [`local`](Self::local).
+    pub(crate) fn source(&self) -> anyhow::Result<Source> {
+        self.restored.clone().map_or_else(|| find(&self.name), Ok)
+    }
+
     /// The system as the files on this machine describe it.
     pub fn local(&self) -> anyhow::Result<Arc<System>> {
         if let Some(system) = self.local.get() {
             return Ok(Arc::clone(system));
         }
-        let system = system_on(&self.name, &self.parameters, &self.cluster)?;
+        let mut system = compile(&self.source()?, &self.parameters, &self.cluster)?;
+        system.include_backup_tools();
+        let system = Arc::new(system);
         Ok(Arc::clone(self.local.get_or_init(|| system)))
     }
 }
@@ -94,8 +146,7 @@ pub fn system_on(
     parameters: &BTreeMap<String, Value>,
     cluster: &Cluster,
 ) -> anyhow::Result<Arc<System>> {
-    let nodes = cluster.hosts.iter().map(|host| Node::on(host, false));
-    compile(system, parameters, nodes.collect())
+    compile(&find(system)?, parameters, cluster).map(Arc::new)
 }
 
 pub(super) fn find(system: &str) -> anyhow::Result<Source> {
@@ -104,14 +155,15 @@ pub(super) fn find(system: &str) -> anyhow::Result<Source> {
 }
 
 fn compile(
-    system: &str,
+    source: &Source,
     parameters: &BTreeMap<String, Value>,
-    nodes: Vec<Node>,
-) -> anyhow::Result<Arc<System>> {
-    let source = find(system)?;
-    let compiled = ordeal_system::compile(&source, parameters, nodes).map_err(UsageError::wrap)?;
+    cluster: &Cluster,
+) -> anyhow::Result<System> {
+    let nodes = cluster.hosts.iter().map(|host| Node::on(host, false));
+    let compiled =
+        ordeal_system::compile(source, parameters, nodes.collect()).map_err(UsageError::wrap)?;
     check_parameters(&compiled.definition, parameters).map_err(|(_, why)| UsageError(why))?;
-    Ok(Arc::new(compiled))
+    Ok(compiled)
 }
 
 /// The system on a cluster: the one that was named, else the remembered one, else `raft-node`.

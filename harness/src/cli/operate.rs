@@ -1,21 +1,19 @@
-//! Shared code of the operator commands: their options, their progress, and the confirmation of
-//! dangerous actions.
+//! Shared code of the operator commands: their options, their progress, and their dry runs.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::io::{BufRead, IsTerminal, Write};
 
-use anyhow::Context as _;
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
-use ordeal_control::cluster::{self, Cluster};
-use ordeal_operator::job::{Confirm, Event, User};
+use ordeal_control::cluster;
+use ordeal_operator::gate;
+use ordeal_operator::job::{Event, User};
 use ordeal_operator::plan::Plan;
 use ordeal_operator::target::ClusterChoice;
 use ordeal_system::Configuration;
 use serde_json::{Value, json};
 
-use super::{Context, Exit, Refused};
+use super::{Context, Exit};
 pub(super) use ordeal_control::runtime::on_new_thread;
 use ordeal_control::stderr::{end_silence, note};
 pub(super) use ordeal_operator::target::{
@@ -105,10 +103,6 @@ impl User for Terminal<'_> {
         // A closed terminal must not interrupt the command.
         let _ = self.context.print_unless_json(line);
     }
-
-    fn confirmation(&self) -> Confirm {
-        confirm
-    }
 }
 
 /// Prints the result of a dry run, after adding the plan to `result`. Returns the exit code of the real command.
@@ -141,7 +135,7 @@ pub(super) fn show_plan(
             .iter()
             .map(|objection| format!("{label} {objection}")),
     );
-    let is_allowed = force || objections.is_empty();
+    let is_allowed = gate::allows(&objections, force);
     lines.push(if is_allowed {
         "dry run: nothing was changed".into()
     } else {
@@ -162,29 +156,4 @@ fn new_bar(what: &str) -> ProgressBar {
     let style = style.expect("the template is valid").progress_chars("=> ");
     let bar = ProgressBar::no_length().with_style(style);
     bar.with_message(what.to_owned())
-}
-
-/// Explains the risks and has the user confirm with the cluster's name.
-pub(super) fn confirm(cluster: &Cluster, risks: &[String]) -> anyhow::Result<()> {
-    let name = &cluster.name;
-    let mut err = std::io::stderr();
-    for risk in risks {
-        writeln!(err, "warning: {risk}")?;
-    }
-    write!(err, "type the name of the cluster ({name}) to continue: ")?;
-    err.flush()?;
-    let mut typed = String::new();
-    std::io::stdin()
-        .lock()
-        .read_line(&mut typed)
-        .context("cannot read the answer")?;
-    if !std::io::stdin().is_terminal() {
-        writeln!(err)?;
-    }
-    if typed.trim() != name {
-        let typed = typed.trim();
-        let why = format!("{typed:?} is not the name of the cluster; nothing was changed");
-        return Err(Refused(why).into());
-    }
-    Ok(())
 }

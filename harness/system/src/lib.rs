@@ -57,5 +57,5 @@ pub use probe::{ProbeError, ProbeFailure, Probes};
 pub use roles::nodes_needed;
 pub use sources::agent::build_agent;
 pub use system::{Node, Services, System};
-pub use tls::Tls;
-pub use tls::authority::ClusterTrust;
+pub use tls::cluster::ClusterTrust;
+pub use tls::{OpenHosts, Tls, expiry as certificate_expiry};

@@ -154,6 +154,10 @@ pub struct System {
     pub services: Services,
     /// The certificates for `https` addresses.
     pub tls: Option<Arc<Tls>>,
+    /// Further files for each node, by path, which only root may read. Operators set them.
+    pub private_files: BTreeMap<String, String>,
+    /// The sources that only backups need. A test run does without them.
+    pub(crate) backup_tools: Vec<crate::sources::Chosen>,
     /// Applies faults to the connections of clients.
     pub gate: Arc<Gate>,
     pub(crate) engine: Engine,
@@ -172,6 +176,11 @@ impl System {
         let mut files = std::iter::once(&self.source.file).chain(&self.bases.files);
         let found = files.find_map(beside);
         found.unwrap_or_else(|| self.folder.join(path))
+    }
+
+    /// Makes deployments also install the tools of `backup.sources`.
+    pub fn include_backup_tools(&mut self) {
+        self.sources.append(&mut self.backup_tools);
     }
 
     /// Finds an operation: first `workload.operation`, then `operation`.

@@ -184,6 +184,14 @@ impl Hosts {
         command
     }
 
+    /// A command with `--force`, confirmed once with the name of the cluster in `hosts.yaml`.
+    pub(crate) fn forced(&self, line: &str) -> Command {
+        let name = self.folder.path().file_name().expect("a name").display();
+        let mut command = self.ordeal(&format!("{line} --force --on hosts.yaml"));
+        command.input(format!("{name}\n"));
+        command
+    }
+
     /// Writes a playbook, and returns the command that runs it.
     pub(crate) fn run(&self, playbook: &str, on: &str) -> Command {
         self.folder.write("test.yaml", playbook);

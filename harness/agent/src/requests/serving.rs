@@ -101,7 +101,6 @@ const HANDLERS: &[Handler] = &[
     handler::<operated::AppendHistory>(),
     handler::<operated::BringBack>(),
     handler::<operated::CreateAccount>(),
-    handler::<operated::Displace>(),
     handler::<operated::FindDisplaced>(),
     handler::<operated::FindUsers>(),
     handler::<operated::MarkOperated>(),

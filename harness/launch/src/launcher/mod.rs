@@ -20,7 +20,7 @@ use ordeal_control::lock::{ClusterLock, LockError, Use};
 use ordeal_control::runtime::runtime;
 use ordeal_control::stderr::note;
 use ordeal_control::{Control, packages, programs};
-use ordeal_operator::hosts::takeover;
+use ordeal_operator::hosts::services::objection_to_run;
 use ordeal_operator::record::history;
 use ordeal_playbook::{FaultEntry, Playbook};
 use ordeal_review::report::{Report, shell_word};
@@ -280,6 +280,7 @@ impl Launcher {
         let runtime = runtime()?;
         progress.phase("connect");
         let control = Arc::new(runtime.block_on(Control::connect(&used))?);
+        runtime.block_on(refuse_services(&control))?;
         runtime.block_on(admission::admit(&cluster, &control, plans, &progress))?;
         let lock = runtime.block_on(async {
             let lock = ClusterLock::acquire(&control, Use::Run).await;
@@ -287,9 +288,8 @@ impl Launcher {
                 LockError::InUse { .. } => ClusterInUse(error.to_string()).into(),
                 _ => anyhow::Error::msg(error),
             })?;
-            if let Some(why) = Box::pin(takeover::objection_to_run(&used, &control)).await? {
-                return Err(ClusterInUse(why).into());
-            }
+            // Somebody may have deployed one while the user was asked.
+            refuse_services(&control).await?;
             history::note_tests(&control).await;
             anyhow::Ok(lock)
         })?;
@@ -446,6 +446,13 @@ impl Launcher {
         }
         self.progress.finish();
         Ok(())
+    }
+}
+
+async fn refuse_services(control: &Control) -> anyhow::Result<()> {
+    match objection_to_run(control).await? {
+        Some(why) => Err(ClusterInUse(why).into()),
+        None => Ok(()),
     }
 }
 

@@ -7,18 +7,19 @@ use std::time::Duration;
 use anyhow::{Context as _, bail, ensure};
 use futures::future::try_join_all;
 use ordeal_agent::requests::files::MeasureFiles;
+use ordeal_control::cluster::Kind;
 use ordeal_doctor::admit_system;
-use ordeal_store::exit::UsageError;
-use ordeal_system::{ClusterTrust, Deployment, Node, Probes, System};
+use ordeal_store::exit::{Refused, UsageError};
+use ordeal_system::{ClusterTrust, Deployment, Node, OpenHosts, Probes, System};
 
 use crate::Operator;
 use crate::actions::raft_node::founding;
 use crate::job::{Effects, Job};
 use crate::plan::Snapshot;
-use crate::raft_node::{joining_only, token_file};
-use crate::record::{Entry, Parameters, Record, program_digests};
+use crate::raft_node::{is_raft_node, joining_only, token_file};
+use crate::record::{Entry, Parameters, Protection, Record, program_digests};
 use crate::site::Recipe;
-use crate::target::{find, remember_system, setup_of};
+use crate::target::{remember_system, setup_of};
 
 /// How long a node that joins may take to respond.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -33,29 +34,63 @@ pub(crate) struct Supply {
 }
 
 impl Job<'_> {
-    /// The system and the record of a new cluster, from the files on this machine.
-    pub(crate) fn new_cluster(&self, nodes: Vec<Node>) -> anyhow::Result<(Supply, Record)> {
-        let target = self.target;
-        let is_issuing = !self.dry_run && !self.local_system()?.certificate_files().is_empty();
+    /// The system and the record of a new cluster, from the files on this machine. A restored one keeps the
+    /// protection and the authority of its `predecessor`.
+    pub(crate) fn new_cluster(
+        &self,
+        nodes: Vec<Node>,
+        predecessor: Option<&Record>,
+    ) -> anyhow::Result<(Supply, Record)> {
+        let trust = match predecessor.and_then(|record| record.authority_key.as_deref()) {
+            Some(key) => ClusterTrust::of_authority(key)?,
+            None => ClusterTrust::generate()?,
+        };
         let recipe = Recipe {
-            source: find(&target.name)?,
-            parameters: target.parameters.clone(),
-            trust: is_issuing.then(ClusterTrust::generate).transpose()?,
+            source: self.target.source()?,
+            parameters: self.target.parameters.clone(),
+            trust: Some(trust),
+            protection: self.protection(predecessor)?,
+            open_hosts: OpenHosts::default(),
         };
         let system = recipe.compile(nodes, &Parameters::new())?;
+
         let mut record = Record::new(
             setup_of(&system, &recipe.parameters),
             system.nodes.iter().map(entry_of).collect(),
         );
-        record.authority_key = recipe.trust.and_then(|trust| trust.authority_key);
-        Ok((
-            Supply {
-                system,
-                donor: None,
-                parameters: Parameters::new(),
-            },
-            record,
-        ))
+        record.protection = recipe.protection;
+        if !system.certificate_files().is_empty() {
+            record.authority_key = recipe.trust.and_then(|trust| trust.authority_key);
+        }
+        let supply = Supply {
+            system,
+            donor: None,
+            parameters: Parameters::new(),
+        };
+        Ok((supply, record))
+    }
+
+    /// Outside a lab, a new cluster is only open if the user says so.
+    fn protection(&self, predecessor: Option<&Record>) -> anyhow::Result<Protection> {
+        let system = self.local_system()?;
+        let inherited = predecessor
+            .map(|record| record.protection.clone())
+            .unwrap_or_default();
+        if self.target.is_insecure {
+            Ok(Protection::Insecure)
+        } else if inherited != Protection::Unstated || self.target.cluster.kind == Kind::Lab {
+            Ok(inherited)
+        } else if is_raft_node(&system) {
+            Ok(Protection::closed())
+        } else if system.tls.is_some() {
+            Ok(Protection::Unstated)
+        } else {
+            bail!(Refused(format!(
+                "refused: the system file of `{}` has no `tls`, so anybody who can reach these hosts could read and change \
+                 the data; on a network that you trust, add --insecure",
+                system.definition.name
+            )))
+        }
     }
 
     /// The user's own file for the cluster's system. A file from the hosts must not choose what is read or
@@ -76,7 +111,7 @@ impl Job<'_> {
         let hosts = nodes
             .iter()
             .filter_map(|node| self.target.cluster.host(node));
-        self.new_cluster(hosts.map(|host| Node::on(host, false)).collect())
+        self.new_cluster(hosts.map(|host| Node::on(host, false)).collect(), None)
     }
 
     pub(crate) async fn check_founders(&self, nodes: &[String]) -> anyhow::Result<()> {
@@ -146,6 +181,7 @@ impl Job<'_> {
         deployment.adopt_all().await;
         started?;
         effects.nodes = nodes.to_vec();
+        effects.issues_certificates = record.authority_key.is_some();
         effects.digests = system.digests(control.kind(), &mut BTreeMap::new())?;
         remember_system(&self.target.cluster.selector, Some(&self.target.name))
     }
@@ -212,7 +248,7 @@ impl Job<'_> {
         }
         let (local, parameters) = (self.local_system()?, Parameters::new());
         let recipe = Recipe {
-            source: find(&self.target.name)?,
+            source: self.target.source()?,
             ..self.operator.site.recipe.clone()
         };
         let system = recipe.compile(nodes, &parameters)?;
@@ -273,6 +309,7 @@ impl Job<'_> {
                     || definition
                         .files
                         .keys()
+                        .chain(system.private_files.keys())
                         .chain(&definition.secret)
                         .any(|it| it == file)
                     || system

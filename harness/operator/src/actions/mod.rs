@@ -2,6 +2,7 @@
 
 pub mod backup;
 mod boot;
+pub mod credentials;
 mod deploy;
 mod members;
 mod nodes;

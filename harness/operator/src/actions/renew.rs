@@ -26,6 +26,7 @@ impl Job<'_> {
         let (operator, host) = (self.operator, self.operator.host(node));
         match renewal {
             Renewal::Nothing => Ok(()),
+            Renewal::Credentials { .. } => self.check_credentials(host).await,
             Renewal::Program(_) => self
                 .uploaded_program(host, &operator.daemon(host).await?)
                 .map(drop),
@@ -84,6 +85,9 @@ impl Job<'_> {
         for host in self.operator.hosts(nodes) {
             match renewal {
                 Renewal::Nothing => {}
+                Renewal::Credentials { accepts_tests } => {
+                    self.provide_credentials(host, *accepts_tests).await?;
+                }
                 Renewal::Program(program) => self.provide_program(program, host).await?,
                 Renewal::Parameters(changes) => {
                     let [old, new] = self.settings(&host.name, &typed(changes), now)?;
@@ -107,6 +111,10 @@ impl Job<'_> {
         let daemon = operator.daemon(host).await?;
         match renewal {
             Renewal::Nothing => self.restart_watched(host, &daemon, watch).await?,
+            Renewal::Credentials { accepts_tests } => {
+                self.renew_credentials(host, &daemon, *accepts_tests, watch)
+                    .await?;
+            }
             Renewal::Program(program) => self.upgrade(host, &daemon, program, watch).await?,
             Renewal::Parameters(changes) => {
                 self.configure(host, &daemon, typed(changes), now, watch)
@@ -167,6 +175,12 @@ impl Job<'_> {
                 "the hosts have no record of their system file; name it with --system".into()
             )
         );
+        ensure!(
+            site.recipe.protection.admin_token().is_none() || !self.operator.is_open(node),
+            Refused(format!(
+                "refused: {node} is not closed yet; run `ordeal cluster secure` first"
+            ))
+        );
         let names: Vec<String> = site
             .identities
             .borrow()
@@ -204,7 +218,7 @@ impl Job<'_> {
         };
         ensure!(
             fixed(&old)? == fixed(&new)?,
-            UsageError("ports, programs, data folders, roles and TLS can only be set by `ordeal cluster deploy`".into())
+            UsageError("ports, programs, data folders, roles and TLS can only be set by `ordeal cluster deploy`; `ordeal cluster secure` gives the Raft node TLS".into())
         );
         Ok([old, new])
     }

@@ -1,28 +1,47 @@
 //! Finds the certificates of nodes that expire soon, or that are installed but not in use.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use anyhow::Context as _;
 use futures::future::join_all;
 use ordeal_agent::requests::files::Extent;
-use ordeal_control::Call;
 use ordeal_control::cluster::Host;
+use ordeal_system::certificate_expiry;
 
 use super::{Health, HealthState};
-use crate::{Operator, raft_node};
+use crate::Operator;
+use crate::plan::Snapshot;
+use crate::raft_node::{self, protection};
 
-/// Prints a line for each file whose first certificate expires within 30 days.
-const EXPIRING: &str = r#"for file; do
-    end=$(openssl x509 -noout -enddate -in "$file") || exit
-    openssl x509 -noout -checkend 2592000 -in "$file" >/dev/null || printf '%s expires on %s\n' "$file" "${end#*=}"
-done"#;
+/// A certificate is reported this long before it expires.
+const NOTICE: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Operator<'_> {
-    pub(super) async fn check_certificates(&self, nodes: &[String]) -> Health {
-        let asking = self.hosts(nodes).into_iter().map(async |host| {
-            let (expiring, unused) = tokio::join!(self.expiring(host), self.unused(host));
+    /// An expired certificate may be why a member does not respond, so the files of all are read.
+    pub(super) async fn check_certificates(
+        &self,
+        seen: &Snapshot,
+        responding: &[String],
+    ) -> Health {
+        let mut nodes = seen.nodes(|node, host| {
+            let has_files =
+                seen.may_be_member(node) && host.presence.is_deployed() && !host.is_foreign;
+            has_files || responding.iter().any(|other| other == node)
+        });
+        // A node that is being closed may have none yet.
+        nodes.retain(|node| !self.is_open(node) || protection::has_tls(&self.site.commands[node]));
+
+        let asking = self.hosts(&nodes).into_iter().map(async |host| {
+            let unused = async {
+                if responding.contains(&host.name) {
+                    self.unused(host).await
+                } else {
+                    Ok(Vec::new())
+                }
+            };
+            let (expiring, unused) = tokio::join!(self.expiring(host), unused);
             [
                 ("expiry of the certificates", expiring),
                 ("served certificate", unused),
@@ -64,20 +83,20 @@ impl Operator<'_> {
     }
 
     async fn expiring(&self, host: &Host) -> anyhow::Result<Vec<String>> {
-        let files = self.certificate_files(host)?;
-        if files.is_empty() {
-            return Ok(Vec::new());
+        let remedy = if self.system.certificate_files().is_empty() {
+            "replace it, and restart the node"
+        } else {
+            "run `ordeal cluster renew`"
+        };
+        let mut problems = Vec::new();
+        for file in self.certificate_files(host)? {
+            let text = self.session(host)?.read_file(&file, Extent::Whole).await?;
+            let end = certificate_expiry(&text.with_context(|| format!("{file} is missing"))?)?;
+            problems.extend(
+                about_expiry(end, SystemTime::now()).map(|fact| format!("{file} {fact}; {remedy}")),
+            );
         }
-        let output = self
-            .session(host)?
-            .attempt(Call::script(EXPIRING, files))
-            .await?;
-        anyhow::ensure!(
-            output.code == Some(0),
-            "{}",
-            output.stderr.lines().next().unwrap_or("openssl failed")
-        );
-        Ok(output.stdout.lines().map(str::to_owned).collect())
+        Ok(problems)
     }
 
     /// A renewed file does not help a node that has read the old one at its start.
@@ -104,38 +123,26 @@ impl Operator<'_> {
     }
 }
 
+fn about_expiry(end: SystemTime, now: SystemTime) -> Option<String> {
+    let verb = if end < now { "expired" } else { "expires" };
+    (end < now + NOTICE).then(|| format!("{verb} at {}", humantime::format_rfc3339_seconds(end)))
+}
+
 #[cfg(test)]
 mod tests {
-    use std::process::Command;
-
-    use super::EXPIRING;
+    use super::*;
 
     #[test]
-    #[expect(
-        clippy::print_stdout,
-        reason = "`cargo verify` lists the skipped tests"
-    )]
     fn only_a_certificate_that_expires_soon_is_named() {
-        if ordeal_control::programs::find("openssl").is_none() {
-            return println!("SKIPPED the expiry of certificates: requires openssl");
-        }
-        let folder = tempfile::tempdir().unwrap();
-        let run = |script: &str, files: &[&str]| {
-            let mut shell = Command::new("sh");
-            shell
-                .args(["-c", script, "sh"])
-                .args(files)
-                .current_dir(&folder)
-                .output()
-                .unwrap()
-        };
-        let issue = "for days; do openssl req -x509 -newkey ed25519 -nodes -keyout key -subj /CN=n1 -days $days -out $days; done";
-        assert!(run(issue, &["29", "31"]).status.success());
-        let named = String::from_utf8(run(EXPIRING, &["31", "29"]).stdout).unwrap();
-        assert!(
-            named.starts_with("29 expires on") && named.lines().count() == 1,
-            "{named}"
+        let day = |number: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(number * 24 * 60 * 60);
+        assert_eq!(about_expiry(day(32), day(1)), None);
+        assert_eq!(
+            about_expiry(day(30), day(1)).unwrap(),
+            "expires at 1970-01-31T00:00:00Z"
         );
-        assert!(!run(EXPIRING, &["key"]).status.success());
+        assert_eq!(
+            about_expiry(day(0), day(1)).unwrap(),
+            "expired at 1970-01-01T00:00:00Z"
+        );
     }
 }

@@ -33,7 +33,10 @@ impl Operator<'_> {
                 .push("the nodes' commands: the hosts have no record of their system file".into());
             return health;
         }
-        for node in nodes.iter().filter(|node| !seen.host(node).has_moved) {
+        // These differ for reasons that have a remedy of their own.
+        let is_closed = self.site.recipe.protection.admin_token().is_some();
+        let is_excused = |node: &str| seen.host(node).has_moved || is_closed && self.is_open(node);
+        for node in nodes.iter().filter(|node| !is_excused(node)) {
             match self.deviation(node) {
                 Ok(None) => {}
                 Ok(Some(what)) => health.report(

@@ -2,6 +2,7 @@
 
 mod certificates;
 mod configuration;
+mod protection;
 mod replicas;
 
 use ordeal_system::{Configuration, quorum};
@@ -128,9 +129,9 @@ impl Operator<'_> {
             seen.started()
         };
         // These come first, because the replicas apply the entry of the proof at different moments.
-        let (replicas, certificates, configuration) = tokio::join!(
+        let (replicas, mut certificates, configuration) = tokio::join!(
             self.compare_replicas(&nodes),
-            self.check_certificates(&nodes),
+            self.check_certificates(seen, &nodes),
             self.check_configuration(seen)
         );
         let mut health = if seen.system.has_members {
@@ -147,6 +148,7 @@ impl Operator<'_> {
         if seen.system.has_members {
             health.problems.extend(advise(seen, health.state).await);
         }
+        certificates.merge(self.check_protection(seen));
         let needs_restart = certificates.state.max(configuration.state) > HealthState::Healthy;
         health.merge(certificates);
         health.merge(configuration);

@@ -17,7 +17,7 @@ use ordeal_nemesis::{HealReport, heal_outstanding, heal_tag};
 use ordeal_store::exit::UsageError;
 use serde::Serialize;
 
-use crate::job::Confirm;
+use crate::gate;
 
 /// The folder in the store for the journals of `ordeal fault`.
 pub const MANUAL_JOURNALS: &str = "by-hand";
@@ -32,8 +32,8 @@ pub struct Healing<'a> {
     pub cluster: Option<&'a str>,
     /// Takes that cluster over from another command without asking.
     pub force: bool,
-    /// Asks before it is taken over. None if nobody can answer.
-    pub confirm: Option<Confirm>,
+    /// True if a user can be asked before it is taken over.
+    pub asks: bool,
     /// Also uses the journals of other users and machines.
     pub trust: bool,
 }
@@ -109,10 +109,10 @@ impl Healing<'_> {
     /// Locks the cluster. If another command uses it, asks the user before taking it over.
     async fn lock(&self, cluster: &Cluster, control: &Arc<Control>) -> anyhow::Result<ClusterLock> {
         match ClusterLock::acquire(control, Use::Exclusive).await {
-            Err(LockError::InUse { holder, .. }) if self.force || self.confirm.is_some() => {
-                if let Some(confirm) = self.confirm.filter(|_| !self.force) {
+            Err(LockError::InUse { holder, .. }) if self.force || self.asks => {
+                if !self.force {
                     let risk = format!("the cluster is in use by {holder}, which will fail");
-                    confirm(cluster, &[risk])?;
+                    gate::authorize(cluster, &[risk], self.asks).await?;
                 }
                 Ok(ClusterLock::seize(control, Use::Exclusive).await?)
             }
@@ -275,7 +275,7 @@ mod tests {
             run,
             cluster: None,
             force: false,
-            confirm: None,
+            asks: false,
             trust: false,
         }
     }

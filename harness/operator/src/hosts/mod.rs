@@ -3,5 +3,5 @@
 pub mod bring_back;
 pub mod heal;
 mod logs;
-pub mod takeover;
+pub mod services;
 pub mod uninstall;

@@ -2,15 +2,18 @@
 
 use std::sync::Arc;
 
-use anyhow::bail;
+use anyhow::{bail, ensure};
 use futures::future::{join_all, try_join_all};
 use ordeal_control::Control;
 use ordeal_control::cluster::Cluster;
 use ordeal_control::lock::{ClusterLock, Use};
 use ordeal_doctor::consent;
 use ordeal_nemesis::heal_tag;
+use ordeal_store::exit::Refused;
 use ordeal_system::Deployment;
 use serde::Serialize;
+
+use super::services::objections_to_uninstall;
 
 /// The result for one host.
 #[derive(Debug, Default, Serialize)]
@@ -27,45 +30,80 @@ pub struct Removal {
     pub error: Option<String>,
 }
 
-/// Lists what is on the hosts, and removes it if `approve` succeeds. Without `approve`, nothing is changed.
-pub async fn uninstall(
-    cluster: &Cluster,
-    keep_packages: bool,
+/// An uninstallation that has looked at its hosts, and changed nothing yet.
+#[derive(Debug)]
+pub struct Uninstallation {
+    control: Arc<Control>,
     delete_set_aside: bool,
-    approve: Option<impl FnOnce(&[Removal]) -> anyhow::Result<()>>,
-) -> anyhow::Result<Vec<Removal>> {
-    let (control, unreachable) = Control::connect_reachable(cluster).await?;
-    let control = Arc::new(control);
-    let mut removals = list(&control, keep_packages, delete_set_aside).await?;
-    for Removal { host, error, .. } in removals.iter().filter(|_| approve.is_some()) {
-        if let Some(why) = error {
-            bail!("{host}: {why}; nothing was changed");
-        }
-    }
-    removals.extend(unreachable.iter().map(|error| Removal {
-        host: error.host().unwrap_or_default().to_owned(),
-        error: Some(error.to_string()),
-        ..Removal::default()
-    }));
-    if let Some(approve) = approve {
-        approve(&removals)?;
-        remove(&control, &mut removals, delete_set_aside).await?;
-    }
-    Ok(removals)
+    /// The reachable hosts, in the order of `control`, and then the others.
+    pub removals: Vec<Removal>,
+    /// The data that is no test's, and would be lost.
+    pub objections: Vec<String>,
 }
 
-async fn list(
-    control: &Control,
-    keep_packages: bool,
-    delete_set_aside: bool,
-) -> anyhow::Result<Vec<Removal>> {
+impl Uninstallation {
+    pub async fn plan(
+        cluster: &Cluster,
+        keep_packages: bool,
+        delete_set_aside: bool,
+    ) -> anyhow::Result<Self> {
+        let (control, unreachable) = Control::connect_reachable(cluster).await?;
+        let mut removals = list(&control, keep_packages).await?;
+        let mut objections = objections_to_uninstall(&control).await?;
+
+        for removal in removals.iter_mut().filter(|_| delete_set_aside) {
+            if !removal.set_aside.is_empty() {
+                let paths = removal.set_aside.join(", ");
+                objections.push(format!(
+                    "the data that was set aside on {} would be deleted: {paths}",
+                    removal.host
+                ));
+            }
+            removal.deleted.append(&mut removal.set_aside);
+        }
+        removals.extend(unreachable.iter().map(|error| Removal {
+            host: error.host().unwrap_or_default().to_owned(),
+            error: Some(error.to_string()),
+            ..Removal::default()
+        }));
+        Ok(Self {
+            control: Arc::new(control),
+            delete_set_aside,
+            removals,
+            objections,
+        })
+    }
+
+    /// Fails if a reachable host cannot be cleared.
+    pub fn check(&self) -> anyhow::Result<()> {
+        let reachable = self.control.sessions().count();
+        for Removal { host, error, .. } in &self.removals[..reachable] {
+            if let Some(why) = error {
+                bail!("{host}: {why}; nothing was changed");
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes everything. The user must have accepted the [`objections`](Self::objections).
+    pub async fn apply(&mut self) -> anyhow::Result<()> {
+        let _lock = ClusterLock::acquire(&self.control, Use::Exclusive).await?;
+        // The hosts were not locked while the user was asked.
+        for objection in objections_to_uninstall(&self.control).await? {
+            ensure!(
+                self.objections.contains(&objection),
+                Refused(format!("refused: {objection}; nothing was changed"))
+            );
+        }
+        remove(&self.control, &mut self.removals, self.delete_set_aside).await
+    }
+}
+
+async fn list(control: &Control, keep_packages: bool) -> anyhow::Result<Vec<Removal>> {
     let listing = control.sessions().map(async |session| {
         let mut footprint = Deployment::footprint(session).await?;
         if keep_packages {
             footprint.packages.clear();
-        }
-        if delete_set_aside {
-            footprint.paths.append(&mut footprint.set_aside);
         }
         let blocked = footprint.blocked.join("; ");
         Ok(Removal {
@@ -87,7 +125,6 @@ async fn remove(
     removals: &mut [Removal],
     delete_set_aside: bool,
 ) -> anyhow::Result<()> {
-    let _lock = ClusterLock::acquire(control, Use::Exclusive).await?;
     let unhealed = heal_tag(control, "all").await.errors;
     if let Some(error) = unhealed.first() {
         // The files that are about to be deleted say how to undo the fault.

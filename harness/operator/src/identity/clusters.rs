@@ -177,7 +177,11 @@ mod tests {
     #[test]
     fn a_recovered_node_supersedes_a_majority_that_runs() {
         let mut listed = hosts(["a", "a", "a"]);
-        claim(&mut listed[0]).record.as_mut().unwrap().start_anew();
+        claim(&mut listed[0])
+            .record
+            .as_mut()
+            .unwrap()
+            .start_anew(Vec::new());
         assert_eq!(operated(&listed), [["n1"]]);
         assert_eq!(origins(&listed)["n3"], Origin::Obsolete);
     }

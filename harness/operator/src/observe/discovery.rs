@@ -9,15 +9,15 @@ use ordeal_agent::requests::files::Extent;
 use ordeal_control::cluster::{Cluster, Kind};
 use ordeal_control::stderr::note;
 use ordeal_control::{Control, ControlError, secrets};
-use ordeal_system::{ClusterTrust, Members, Node, Probes, System};
+use ordeal_system::{ClusterTrust, Members, Node, OpenHosts, Probes, System};
 use ordeal_yaml::source::Source;
 
 use super::choice::{mark_choice, require_one_cluster};
 use super::commands::Patterns;
 use super::survey::{Installed, Survey};
 use crate::identity::{Claim, Identified, Listed, Mention, Standing, clusters, identify};
-use crate::raft_node::{self, Installation, statuses};
-use crate::record::{Parameters, Record};
+use crate::raft_node::{self, Installation, protection, statuses};
+use crate::record::{Parameters, Protection, Record};
 use crate::site::{Recipe, Site};
 use crate::target::{Target, find, setup_of};
 
@@ -70,7 +70,15 @@ pub(crate) async fn discover(
         system = recipe.compile(nodes(&found), &Parameters::new())?;
     }
     require_one_cluster(target, &listed)?;
-    recipe.trust = hosts.trust(&system, &found).await;
+    let begins_to_close = target.closes
+        && recipe.protection.admin_token().is_none()
+        && raft_node::is_raft_node(&system);
+    if begins_to_close {
+        recipe.protection = Protection::closed();
+        system = recipe.compile(nodes(&found), &Parameters::new())?;
+    }
+    hosts.note_open(&recipe.open_hosts, &found);
+    recipe.trust = hosts.trust(&system, &found, begins_to_close).await?;
     if let (Some(tls), Some(trust)) = (&system.tls, &recipe.trust) {
         tls.use_cluster(trust);
     }
@@ -81,18 +89,13 @@ pub(crate) async fn discover(
     }
 
     let deployed = hosts.deployed(&found);
-    let mut record = found.record.clone().unwrap_or_else(|| {
-        let mut setup = setup_of(&system, &recipe.parameters);
-        setup.is_assumed = true;
-        Record::new(setup, Vec::new())
-    });
-    if record.system.is_assumed && local.is_some() {
-        record.system = setup_of(&system, &recipe.parameters);
-    }
-    record.nodes.clone_from(&found.roster);
+    let mut record = present_record(&found, &system, &recipe, local.is_some());
     record.lineage = hosts.lineage(&found);
-    let is_current = |it: &Record| {
-        it.nodes == record.nodes && it.system == record.system && it.lineage == record.lineage
+    let is_current = |stored: &Record| {
+        stored.nodes == record.nodes
+            && stored.system == record.system
+            && stored.lineage == record.lineage
+            && stored.protection == record.protection
     };
     let commands = deployed
         .iter()
@@ -105,12 +108,14 @@ pub(crate) async fn discover(
         && deployed
             .iter()
             .any(|(host, _)| hosts.is_test(host, &system));
+    let token = hosts.token(&system, &found).await;
+    let token = token.or_else(|| record.protection.admin_token().map(str::to_owned));
     Ok(Site {
         cluster: Cluster {
             hosts: found.nodes.iter().map(|it| it.to_host(inventory)).collect(),
             ..inventory.clone()
         },
-        token: hosts.token(&system, &found).await,
+        token,
         is_test: is_test || inventory.kind == Kind::Services,
         clusters: clusters::operated(&listed),
         origins: clusters::origins(&listed),
@@ -125,6 +130,29 @@ pub(crate) async fn discover(
         system,
         recipe,
     })
+}
+
+/// The record as the hosts should have it now.
+fn present_record(
+    found: &Identified,
+    system: &System,
+    recipe: &Recipe,
+    has_local_file: bool,
+) -> Record {
+    let mut record = found.record.clone().unwrap_or_else(|| {
+        let mut setup = setup_of(system, &recipe.parameters);
+        setup.is_assumed = true;
+        Record::new(setup, Vec::new())
+    });
+    if record.system.is_assumed && has_local_file {
+        record.system = setup_of(system, &recipe.parameters);
+    }
+    record.nodes.clone_from(&found.roster);
+    record.protection = recipe.protection.clone();
+    if let Some(trust) = &recipe.trust {
+        record.authority_key.clone_from(&trust.authority_key);
+    }
+    record
 }
 
 fn never_leading(commands: &BTreeMap<String, Vec<String>>) -> BTreeSet<String> {
@@ -151,7 +179,7 @@ fn choose_system(
     surveys: &Surveys,
 ) -> anyhow::Result<(String, Option<Arc<System>>)> {
     let own = |system: Arc<System>| (system.definition.name.clone(), Some(system));
-    if target.is_named {
+    if target.chooses_system() {
         return target.local().map(own);
     }
     let remembered = target
@@ -202,13 +230,13 @@ fn recipe(
         (Some(local), Some(it))
             if target.is_named || it.is_assumed || it.text == local.source.text =>
         {
-            find(&target.name)?
+            target.source()?
         }
         (_, Some(it)) => Source {
             file: it.file.clone(),
             text: it.text.clone(),
         },
-        (Some(_), None) => find(&target.name)?,
+        (Some(_), None) => target.source()?,
         (None, None) => find(name)?,
     };
     let mut parameters = recorded
@@ -221,6 +249,10 @@ fn recipe(
         source,
         parameters,
         trust: None,
+        protection: record
+            .map(|record| record.protection.clone())
+            .unwrap_or_default(),
+        open_hosts: OpenHosts::default(),
     })
 }
 
@@ -336,26 +368,69 @@ impl Hosts<'_> {
         ports
     }
 
-    /// The certificates of a member. Nodes call each other, so they are also those of a client.
-    async fn trust(&self, system: &System, found: &Identified) -> Option<ClusterTrust> {
-        let files = system.certificate_files();
-        for (host, _) in self.deployed(found) {
-            let texts = join_all(files.iter().map(|file| self.read(host, file))).await;
-            if let Ok([Some(authorities), Some(certificate), Some(key)]) = <[_; 3]>::try_from(texts)
+    /// A node is called as its command says, so that a cluster can be reached while it is being closed.
+    fn note_open(&self, open_hosts: &OpenHosts, found: &Identified) {
+        for (name, installed) in self.deployed(found) {
+            if let Some(host) = self
+                .inventory
+                .host(name)
+                .filter(|_| !installed.command.is_empty())
             {
-                let authority_key = found
-                    .record
-                    .as_ref()
-                    .and_then(|it| it.authority_key.clone());
-                return Some(ClusterTrust {
+                open_hosts.set(host.address, !protection::has_tls(&installed.command));
+            }
+        }
+    }
+
+    /// What the members trust, with a certificate that they accept. With `may_be_new`, a cluster that has no
+    /// certificates gets an authority.
+    async fn trust(
+        &self,
+        system: &Arc<System>,
+        found: &Identified,
+        may_be_new: bool,
+    ) -> anyhow::Result<Option<ClusterTrust>> {
+        let Ok([authorities_file, certificate_file, key_file]) =
+            <[_; 3]>::try_from(system.certificate_files())
+        else {
+            return Ok(None);
+        };
+        let authority_key = found
+            .record
+            .as_ref()
+            .and_then(|record| record.authority_key.as_deref());
+        let mut trust = authority_key.map(ClusterTrust::of_authority).transpose()?;
+
+        let is_node = raft_node::is_raft_node(system);
+        for (host, installed) in self.deployed(found) {
+            // The files beside an open node are left from another deployment.
+            if is_node && !protection::has_tls(&installed.command) {
+                continue;
+            }
+            let Some(authorities) = self.read(host, &authorities_file).await else {
+                continue;
+            };
+            if let Some(own) = trust.take() {
+                return Ok(Some(ClusterTrust { authorities, ..own }));
+            }
+
+            // Nodes call each other, so the certificate of one is also that of a client.
+            let (certificate, key) = tokio::join!(
+                self.read(host, &certificate_file),
+                self.read(host, &key_file)
+            );
+            if let Some((certificate, key)) = certificate.zip(key) {
+                return Ok(Some(ClusterTrust {
                     authorities,
                     certificate,
                     key,
-                    authority_key,
-                });
+                    authority_key: None,
+                }));
             }
         }
-        None
+        if trust.is_none() && may_be_new {
+            trust = Some(ClusterTrust::generate()?);
+        }
+        Ok(trust)
     }
 
     async fn token(&self, system: &Arc<System>, found: &Identified) -> Option<String> {

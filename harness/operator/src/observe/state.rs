@@ -40,6 +40,11 @@ impl Operator<'_> {
         seen
     }
 
+    /// The state on which a change is judged: any election has ended, and a commit has shown which members work.
+    pub async fn settled_snapshot(&self) -> Snapshot {
+        Box::pin(Self::settled(async || self.proven_snapshot().await)).await
+    }
+
     /// Takes snapshots until an election has ended.
     pub(crate) async fn settled(take: impl AsyncFn() -> Snapshot) -> Snapshot {
         let start = Instant::now();
@@ -152,6 +157,7 @@ impl Operator<'_> {
         Snapshot {
             system: Abilities {
                 founds_once: self.founds_once(),
+                accepts_tests: self.site.accepts_tests(),
                 ..Abilities::of(&self.system)
             },
             hosts: hosts

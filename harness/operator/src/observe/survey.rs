@@ -112,7 +112,7 @@ mod tests {
     #[test]
     fn a_record_of_a_newer_format_is_refused() {
         assert!(
-            with_record(br#"{"format": 2}"#)
+            with_record(br#"{"format": 3}"#)
                 .unwrap_err()
                 .is::<UsageError>()
         );

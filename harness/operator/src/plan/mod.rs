@@ -6,6 +6,7 @@
 
 mod advice;
 mod disaster;
+mod faults;
 mod request;
 mod requirements;
 mod route;
@@ -20,6 +21,7 @@ use std::collections::BTreeMap;
 use ordeal_system::{Change, Configuration};
 
 pub use self::advice::{command_line, not_deployed};
+pub use self::faults::{FaultImpact, objections_to_fault};
 pub use self::request::Request;
 pub(crate) use self::snapshot::Commit;
 pub use self::snapshot::{Abilities, HostState, Presence, Snapshot};
@@ -92,6 +94,7 @@ pub fn plan(seen: &Snapshot, wish: &Wish) -> Result<Plan, Refusal> {
         }
     }
     plan.warnings.dedup();
+    plan.object(plan.lost_copies());
     Ok(plan)
 }
 
@@ -129,15 +132,30 @@ impl Plan {
             .any(|(hazard, _)| *hazard == Hazard::Quorum)
     }
 
-    /// The node that has the only copy of the data, if the plan deletes that of the other members.
-    pub(crate) fn last_copy(&self) -> Option<&String> {
-        let (before, after) = (self.before.as_ref()?, self.after()?);
-        let mut deleted = self.steps.iter().flat_map(|it| &it.deletes);
-        let is_alone = after.voters.len() == 1 && after.learners.is_empty();
-        after
-            .voters
-            .first()
-            .filter(|_| is_alone && deleted.any(|node| before.contains(node)))
+    /// The objection to a change of members that deletes the data of some, and leaves fewer copies than there are now.
+    fn lost_copies(&self) -> Option<String> {
+        let before = self.before.as_ref().filter(|_| self.changes_members)?;
+        let copies = |members: &Configuration| members.voters.len() + members.learners.len();
+        let copies_before = copies(before);
+        let copies_after = copies(self.after()?);
+
+        let deleted = self.steps.iter().flat_map(|planned| &planned.deletes);
+        let deleted: Vec<&str> = deleted
+            .filter(|node| before.contains(node))
+            .map(String::as_str)
+            .collect();
+        (copies_after < copies_before && !deleted.is_empty()).then(|| {
+            format!(
+                "the data of {} would be deleted, which leaves {copies_after} of {copies_before} copies (without --retire, it stays)",
+                deleted.join(", ")
+            )
+        })
+    }
+
+    /// Adds reasons against the plan that only a look at the hosts has shown.
+    pub(crate) fn object(&mut self, objections: impl IntoIterator<Item = String>) {
+        let risks = objections.into_iter().map(|text| (Hazard::Data, text));
+        self.risks.extend(risks);
     }
 
     /// The members after the last step.

@@ -67,6 +67,7 @@ pub(super) fn steps(
             }));
             Step::ReplaceSecret(members)
         }
+        Wish::Credentials => return credentials(now),
         Wish::Change(request) => return change(now, &request),
         Wish::Voters { nodes, retire } => {
             warnings.extend(
@@ -108,6 +109,24 @@ pub(super) fn steps(
         }
     };
     Ok(vec![step])
+}
+
+/// The authority of tests can only be dropped once no member has a certificate from it, which takes a second round.
+fn credentials(now: &Snapshot) -> Result<Vec<Step>, Refusal> {
+    let members = or_members(now, &[])?;
+    let accepts_tests = now.system.accepts_tests;
+    let renewal = Renewal::Credentials { accepts_tests };
+
+    let mut running = members.clone();
+    let mut steps = revival(now, &renewal, &mut running);
+    steps.extend(restarts(now, &renewal, running));
+    if accepts_tests {
+        let last = Renewal::Credentials {
+            accepts_tests: false,
+        };
+        steps.extend(restarts(now, &last, members));
+    }
+    Ok(steps)
 }
 
 /// The step that takes the data of former members away.

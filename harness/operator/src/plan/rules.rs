@@ -95,6 +95,18 @@ pub(super) fn judge<'a>(now: &'a Snapshot, step: &Step) -> Result<Judged<'a>, Re
     Ok(it)
 }
 
+/// The reasons against taking these nodes out of service.
+pub(super) fn risks_of_outage(now: &Snapshot, down: &[String]) -> Vec<Risk> {
+    let mut judged = Judged {
+        now,
+        after: now.clone(),
+        risks: Vec::new(),
+        warnings: Vec::new(),
+    };
+    judged.needs_quorum(down);
+    judged.risks
+}
+
 impl Judged<'_> {
     fn risk(&mut self, hazard: Hazard, text: impl Into<String>) {
         let risk = (hazard, text.into());
@@ -112,7 +124,7 @@ impl Judged<'_> {
         let now = self.now;
         self.needs_own(down);
         if !now.system.has_members {
-            return self.warn_of_minority(down);
+            return self.needs_most_nodes(down);
         }
         let Some(members) = &now.members else {
             return self.risk(
@@ -142,21 +154,27 @@ impl Judged<'_> {
         self.needs_lock(members);
     }
 
-    /// The quorum of a system without `members` is unknown, but is usually a majority.
-    fn warn_of_minority(&mut self, down: &[String]) {
-        let all = self.now.started();
-        let runs = |node: &&String| self.now.host(node).presence == Presence::Running;
-        let left = all
-            .iter()
-            .filter(runs)
-            .filter(|node| !down.contains(node))
-            .count();
-        if !down.is_empty() && 2 * left <= all.len() {
-            self.warnings.push(format!(
-                "only {left} of {} nodes keep running, which is no majority; the quorum is unchecked, because {}",
-                all.len(),
-                self.now.why_no_members()
-            ));
+    /// The quorum of a system without `members` is unknown. A majority of its nodes stands in for it.
+    fn needs_most_nodes(&mut self, down: &[String]) {
+        let now = self.now;
+        if down.is_empty() {
+            return;
+        }
+        let left = now.running_nodes().without(down.iter().map(String::as_str));
+        if now.system.is_sharded {
+            let why = format!(
+                "a shard may lose its quorum; it is unchecked, because {}",
+                now.why_no_members()
+            );
+            self.risk(Hazard::Quorum, why);
+        } else if !left.has_quorum() {
+            let why = format!(
+                "only {} of {} nodes would keep running, which is no majority; the quorum is unchecked, because {}",
+                left.reachable.len(),
+                left.voters.len(),
+                now.why_no_members()
+            );
+            self.risk(Hazard::Quorum, why);
         }
     }
 

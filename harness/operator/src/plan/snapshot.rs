@@ -46,12 +46,16 @@ pub struct Abilities {
     pub has_members: bool,
     pub has_leader: bool,
     pub(crate) keeps_data: bool,
+    /// True if each shard has nodes of its own, so that a majority of the cluster means nothing.
+    pub(crate) is_sharded: bool,
     /// True if Ordeal can commit an entry in each group.
     pub(crate) proves_commits: bool,
     /// True if a voter without its data gives up its vote.
     pub(crate) notices_wipes: bool,
     /// True if nodes without data never found a cluster by themselves.
     pub(crate) founds_once: bool,
+    /// True if the nodes accept the certificates of test runs.
+    pub(crate) accepts_tests: bool,
     pub(crate) starts_when_added: bool,
     pub(crate) adds_only_when_healthy: bool,
     pub(crate) readdresses: bool,
@@ -86,8 +90,10 @@ impl Abilities {
             has_members: members.is_some(),
             has_leader: leader.is_some(),
             keeps_data: !data.is_empty(),
+            is_sharded: system.definition.is_sharded(),
             notices_wipes: members.is_some_and(|it| it.view.wiped.is_some()),
             founds_once: false,
+            accepts_tests: false,
             starts_when_added: system.starts_when_added(),
             adds_only_when_healthy: members.is_some_and(|it| it.adds_only_when_healthy),
             readdresses: members.is_some_and(|it| it.readdress.is_some()),
@@ -209,6 +215,17 @@ impl Snapshot {
             Presence::Unlisted | Presence::Unreachable => self.may_be_member(node),
             _ => true,
         })
+    }
+
+    /// What stands in for the members of a system that does not describe them: every node votes while it runs.
+    pub(super) fn running_nodes(&self) -> Configuration {
+        let nodes = self.started();
+        let runs = |node: &&String| self.host(node).presence == Presence::Running;
+        Configuration {
+            reachable: nodes.iter().filter(runs).cloned().collect(),
+            voters: nodes.into_iter().collect(),
+            ..Configuration::default()
+        }
     }
 
     pub fn is_member(&self, node: &str) -> bool {

@@ -40,6 +40,8 @@ pub enum Wish {
     },
     Recover(String),
     ReplaceSecret,
+    /// New certificates for all members, and whatever else the recorded protection needs.
+    Credentials,
 }
 
 impl Wish {
@@ -54,6 +56,11 @@ pub enum Renewal {
     Nothing,
     Program(PathBuf),
     Parameters(BTreeMap<String, String>),
+    /// A new certificate, and the flags that close the node.
+    Credentials {
+        /// True while other nodes may still have a certificate from the authority of tests.
+        accepts_tests: bool,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -165,6 +172,12 @@ impl fmt::Display for Step {
             Self::Restart(Renewal::Nothing, node) => write!(f, "restart {node}"),
             Self::Restart(Renewal::Program(_), node) => write!(f, "upgrade {node}"),
             Self::Restart(Renewal::Parameters(_), node) => write!(f, "configure {node}"),
+            Self::Restart(Renewal::Credentials { .. }, node) => {
+                write!(f, "restart {node} with new credentials")
+            }
+            Self::Provide(Renewal::Credentials { .. }, nodes) => {
+                write!(f, "give {} new credentials", nodes.join(", "))
+            }
             Self::Wipe(nodes) => write!(f, "wipe {}", nodes.join(", ")),
             Self::SetAside(nodes) => write!(f, "retire {}", nodes.join(", ")),
             Self::ReplaceSecret(nodes) => write!(f, "replace the secret on {}", nodes.join(", ")),

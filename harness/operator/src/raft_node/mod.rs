@@ -1,6 +1,7 @@
 //! The HTTP API of `ordeal-node`, for the commands that only this system has: `kv`, and `backup`,
 //! `restore` and `recover` of `cluster`.
 
+pub(crate) mod protection;
 pub(crate) mod survivors;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -124,6 +125,7 @@ pub(super) fn lineage_in(identity: &str) -> Option<String> {
 /// releases accept it, which is why the lineage is a variable. Commands of other systems stay as they are.
 pub(super) fn joining_only(system: &System, daemon: &Daemon, lineage: Option<&str>) -> Daemon {
     const VARIABLE: &str = "ORDEAL_NODE_LINEAGE=";
+    const STAYS_OPEN: &str = "ORDEAL_NODE_INSECURE_CLIENTS=true";
     let mut daemon = daemon.clone();
     if !runs_node(system, &daemon) {
         return daemon;
@@ -133,6 +135,13 @@ pub(super) fn joining_only(system: &System, daemon: &Daemon, lineage: Option<&st
     daemon
         .argv
         .splice(..0, lineage.map(|lineage| format!("{VARIABLE}{lineage}")));
+    // The node refuses to stay open unless it is told to, and an upgrade must not stop a cluster that is.
+    let is_open = values(&daemon.argv, "--tls-cert").next().is_none();
+    if is_open && !daemon.argv.iter().any(|word| word == STAYS_OPEN) {
+        daemon
+            .argv
+            .insert(usize::from(lineage.is_some()), STAYS_OPEN.into());
+    }
     if !daemon.argv.iter().any(|word| word == "--join") {
         daemon.argv.push("--join".into());
     }

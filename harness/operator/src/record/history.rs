@@ -61,7 +61,7 @@ impl Change {
     }
 }
 
-/// Records that this command takes hosts for its test runs, which replace an operated cluster.
+/// Records that this command takes hosts for its test runs.
 pub async fn note_tests(control: &Control) {
     let change = Change {
         steps: vec!["take the hosts for test runs".into()],

@@ -13,13 +13,15 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use ordeal_agent::requests::operated::SetRecord;
+use ordeal_control::digest::sha256;
 use ordeal_control::{ControlError, Session};
 use ordeal_system::{Node, System};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 pub(super) const FOLDER: &str = "/var/lib/ordeal/clusters";
-const FORMAT: u32 = 1;
+/// Format 2 adds the protection. A program that ignored it would open the cluster.
+const FORMAT: u32 = 2;
 
 pub type Parameters = BTreeMap<String, Value>;
 
@@ -63,6 +65,65 @@ pub struct Record {
     /// The key of the cluster's certificate authority, in PEM.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) authority_key: Option<String>,
+    #[serde(default)]
+    pub(super) protection: Protection,
+    /// The clusters whose data this one continues.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) ancestors: Vec<Ancestor>,
+}
+
+/// What Ordeal does to keep strangers out, beyond what the system file says.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Protection {
+    /// Nothing: the cluster is in a lab, its file has TLS, or it has a record of format 1.
+    #[default]
+    Unstated,
+    /// Nothing, because the user has said `--insecure`.
+    Insecure,
+    /// `ordeal-node` gets TLS and this token, unless its file has them.
+    Closed { admin_token: String },
+}
+
+/// A cluster from which another one was restored or recovered.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ancestor {
+    /// As the manifests of its backups have it.
+    pub(super) lineage: String,
+    pub(super) until: Fork,
+}
+
+/// The end of the history that a cluster shares with its ancestor.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Fork {
+    /// The time of the backup that was restored.
+    Backup { taken: String },
+    /// Each group, with the last index in the log of the survivor.
+    Log { last_indexes: Vec<(u64, u64)> },
+}
+
+impl Protection {
+    /// With a new token.
+    pub(super) fn closed() -> Self {
+        let admin_token = sha256(&rand::random::<[u8; 32]>());
+        Self::Closed { admin_token }
+    }
+
+    pub(super) fn admin_token(&self) -> Option<&str> {
+        match self {
+            Self::Closed { admin_token } => Some(admin_token),
+            Self::Unstated | Self::Insecure => None,
+        }
+    }
+
+    pub(super) fn name(&self) -> &'static str {
+        match self {
+            Self::Unstated => "that of the system file",
+            Self::Insecure => "none (--insecure)",
+            Self::Closed { .. } => "TLS and an admin token",
+        }
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -176,11 +237,14 @@ impl Record {
             nodes,
             system,
             authority_key: None,
+            protection: Protection::Unstated,
+            ancestors: Vec::new(),
         }
     }
 
-    /// Makes this the record of a new cluster that replaces the present one.
-    pub(super) fn start_anew(&mut self) {
+    /// Makes this the record of a new cluster that replaces the present one, and has the data of these ancestors.
+    pub(super) fn start_anew(&mut self, ancestors: Vec<Ancestor>) {
+        self.ancestors = ancestors;
         let old = std::mem::replace(&mut self.cluster, random_name());
         self.supersedes.push(old);
         self.earlier_lineages.extend(self.lineage.take());
@@ -210,6 +274,11 @@ impl Record {
         }
     }
 
+    /// True if the node on this record's host is a member of a cluster that has data.
+    pub(super) fn needs_this_host(&self) -> bool {
+        !self.is_wiped && self.entry(self.node).is_none_or(|entry| entry.is_member)
+    }
+
     pub(super) fn entry(&self, id: u64) -> Option<&Entry> {
         self.nodes.iter().find(|entry| entry.id == id)
     }
@@ -229,6 +298,7 @@ impl Record {
     /// Writes the record to the host of the node with this id.
     pub(super) async fn write(&self, session: &Session, node: u64) -> Result<(), ControlError> {
         let own = Self {
+            format: FORMAT,
             node,
             ..self.clone()
         };

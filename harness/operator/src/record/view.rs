@@ -1,4 +1,4 @@
-//! The record as `ordeal cluster record` shows it. It leaves out the key of the certificate authority.
+//! The record as `ordeal cluster record` shows it. It leaves out the key of the certificate authority, and the admin token.
 
 use std::path::PathBuf;
 
@@ -16,6 +16,7 @@ pub struct RecordView {
     /// Its text, merged with the files that it extends.
     pub text: String,
     pub lineage: Option<String>,
+    pub protection: &'static str,
     pub nodes: Vec<NodeView>,
 }
 
@@ -54,6 +55,7 @@ impl Operator<'_> {
             file: record.system.file.clone(),
             text: record.system.text.clone(),
             lineage: record.lineage.clone(),
+            protection: record.protection.name(),
             nodes: nodes.collect(),
         })
     }

@@ -15,9 +15,12 @@ use ordeal_control::journal::Journal;
 use ordeal_control::lock::{ClusterLock, Use};
 use ordeal_control::signals;
 use ordeal_control::stderr::note;
-use ordeal_nemesis::{Fault, Leaders, Nemesis, Strain};
+use ordeal_nemesis::{Aimed, Fault, Leaders, Nemesis, Strain};
 use ordeal_operator::hosts::heal::MANUAL_JOURNALS;
+use ordeal_operator::plan::{FaultImpact, objections_to_fault};
 use ordeal_operator::record::history;
+use ordeal_operator::steps::Steps;
+use ordeal_operator::{Operator, gate};
 use ordeal_system::{Members, Probes, System};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -64,6 +67,10 @@ pub(super) struct FaultCommand {
     /// Seed for random choices [default: random]
     #[arg(long)]
     seed: Option<u64>,
+
+    /// Inject a fault that can lose the data or the quorum of a deployed cluster, after asking for its name
+    #[arg(long)]
+    force: bool,
 }
 
 /// The kinds of faults that work outside a run.
@@ -94,29 +101,18 @@ impl FaultCommand {
         }
         cluster.enter()?;
         let target = Target::new(cluster.clone(), self.system.as_deref(), BTreeMap::new());
-        let (is_operated, system) = block_on(async {
+        let result = block_on(async {
             let site = target.connect().await?;
-            Ok((site.is_operated(), site.system))
-        })?;
-        fault.fill_defaults(&system);
-        if matches!(fault, Fault::Command(_))
-            && let Some(why) = fault.obstacle(&system)
-        {
-            return Err(UsageError(why).into());
-        }
-        if is_operated && matches!(fault.strain(), Strain::Damage | Strain::FalseSync) {
-            let risk = "this fault destroys data of an operated cluster, and healing does not bring it back";
-            if ordeal_doctor::consent::has_user() {
-                crate::cli::operate::confirm(&cluster, &[risk.into()])?;
-            } else {
-                note(format_args!("warning: {risk}"));
+            fault.fill_defaults(&site.system);
+            if matches!(fault, Fault::Command(_))
+                && let Some(why) = fault.obstacle(&site.system)
+            {
+                return Err(UsageError(why).into());
             }
-        }
-        let folder = journal_folder(&context.store)?;
-        let injecting = self.inject(&fault, &system, &cluster, &folder);
-        let result = block_on(with_record(&cluster, injecting))?;
-        // Not reached after an error: `ordeal heal` needs the journal then.
-        std::fs::remove_dir_all(&folder).context("cannot remove the journal")?;
+            let operator = target.operator(&site)?;
+            let injecting = self.inject(&fault, &operator, &cluster, &context.store);
+            with_record(&cluster, Box::pin(injecting)).await
+        })?;
         context.print_if_json(&result)?;
         Ok(Exit::Valid)
     }
@@ -144,9 +140,9 @@ impl FaultCommand {
     async fn inject(
         &self,
         fault: &Fault,
-        system: &Arc<System>,
+        operator: &Operator<'_>,
         cluster: &Cluster,
-        folder: &Path,
+        store: &Path,
     ) -> anyhow::Result<Value> {
         let (control, unreachable) = Control::connect_responsive(cluster).await?;
         let control = Arc::new(control);
@@ -161,15 +157,33 @@ impl FaultCommand {
             note(format_args!("left out: {error}"));
         }
         let _lock = ClusterLock::acquire(&control, Use::Intervene).await?;
-        let mut signals = signals::listen();
         let daemons = self.daemons(&control).await?;
-        let journal = Journal::create(folder, cluster)?;
-        let nemesis = Self::nemesis(system, Arc::clone(&control), journal, daemons)?;
+        let folder = journal_folder(store)?;
+        let journal = Journal::create(&folder, cluster)?;
+        let nemesis = Self::nemesis(&operator.system, Arc::clone(&control), journal, daemons)?;
+
         let seed = self.seed.unwrap_or_else(rand::random);
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        let admitting = async {
+            let aimed = nemesis.aim(fault, None, None, &mut rng).await?;
+            let turn = self.admit(fault, &aimed, operator).await?;
+            anyhow::Ok((aimed, turn))
+        };
+        let (aimed, turn) = match admitting.await {
+            Ok(admitted) => admitted,
+            Err(refusal) => {
+                nemesis.close().await;
+                remove_journal(&folder)?;
+                return Err(refusal);
+            }
+        };
+
+        let mut signals = signals::listen();
         let mut change = history::Change::begin();
         change.append(&control).await;
-        let installed = nemesis.install(fault, &mut rng).await?;
+        let installed = nemesis.install_aimed(aimed).await?;
+        drop(turn);
+
         let mut record = ordeal_store::verdict::FaultRecord::new(installed.id, installed.kind, 0);
         record.set_installed(&installed);
         let (kind, description) = (installed.kind, record.description());
@@ -183,7 +197,10 @@ impl FaultCommand {
         }
         let healed = nemesis.heal(installed.id).await;
         nemesis.close().await;
+        // After an error, `ordeal heal` needs the journal.
         healed?;
+        remove_journal(&folder)?;
+
         change.steps.push(format!("{kind}: {description}"));
         change.outcome = Some("done".into());
         change.append(&control).await;
@@ -195,6 +212,29 @@ impl FaultCommand {
         note(format_args!("{kind}: healed{remains}"));
         let nodes = installed.targets;
         Ok(json!({"kind": kind, "nodes": nodes, "description": description, "seed": seed}))
+    }
+
+    /// Lets a fault on a service pass the gate. Returns a lock that keeps other commands from taking a node
+    /// away before the fault is in place.
+    async fn admit(
+        &self,
+        fault: &Fault,
+        aimed: &Aimed,
+        operator: &Operator<'_>,
+    ) -> anyhow::Result<Option<ClusterLock>> {
+        if !operator.site.is_operated() {
+            return Ok(None);
+        }
+        // A forced fault does not wait, so that it can strike in the middle of another command's step.
+        let mut turn = None;
+        if !self.force {
+            turn = Some(Steps::default().turn(&operator.control, Use::Step).await?);
+        }
+
+        let seen = operator.settled_snapshot().await;
+        let objections = objections_to_fault(&seen, &impact(fault, aimed));
+        gate::authorize(operator.cluster, &objections, self.force).await?;
+        Ok(turn)
     }
 
     /// Creates a nemesis for the cluster's system.
@@ -247,6 +287,29 @@ impl FaultCommand {
         }
         Ok(daemons)
     }
+}
+
+fn impact(fault: &Fault, aimed: &Aimed) -> FaultImpact {
+    let cut_links: Vec<(String, String)> = aimed
+        .grudge()
+        .iter()
+        .flat_map(|(node, peers)| peers.iter().map(move |peer| (node.clone(), peer.clone())))
+        .collect();
+    // The targets of a partition are the nodes on all its sides, and they keep working.
+    let down = if cut_links.is_empty() {
+        aimed.targets().to_vec()
+    } else {
+        Vec::new()
+    };
+    FaultImpact {
+        down,
+        cut_links,
+        destroys_data: !fault.strain().keeps_synced_data(),
+    }
+}
+
+fn remove_journal(folder: &Path) -> anyhow::Result<()> {
+    std::fs::remove_dir_all(folder).context("cannot remove the journal")
 }
 
 fn journal_folder(store: &Path) -> anyhow::Result<PathBuf> {

@@ -7,7 +7,6 @@ use ordeal_operator::hosts::heal::{Healed, Healing};
 use ordeal_operator::job::quoted;
 use ordeal_review::report::many;
 
-use crate::cli::operate::confirm;
 use crate::cli::{Context, Exit};
 
 /// Heal faults left behind by killed runs
@@ -39,7 +38,7 @@ impl Heal {
             run: &self.run,
             cluster: context.named_selector(),
             force: self.force,
-            confirm: std::io::stdin().is_terminal().then_some(confirm),
+            asks: std::io::stdin().is_terminal(),
             trust: self.trust,
         };
         let healed = healing.heal()?;

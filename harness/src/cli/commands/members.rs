@@ -8,6 +8,7 @@ use clap::{Args, Subcommand};
 use ordeal_control::lock::Use;
 use ordeal_operator::Operator;
 use ordeal_operator::apply::Outcome;
+use ordeal_operator::gate;
 use ordeal_operator::job::Job;
 use ordeal_operator::plan::{Request, Step, Wish};
 use ordeal_system::{Change, Configuration, Join};
@@ -25,12 +26,12 @@ use crate::cli::{Context, Exit, UsageError};
     ordeal members set n1 n4 n5 --dry-run  shows the steps\n  \
     ordeal members add n4                  joins as a learner, then votes\n  \
     ordeal members add n4 --vote-at-once   votes before it has the log\n  \
-    ordeal members replace n2 n6\n  \
-    ordeal members remove n2 --retire      also stops it and deletes its data\n  \
+    ordeal members remove n2\n  \
+    ordeal members replace n2 n6 --retire  also stops n2 and deletes its data\n  \
     ordeal members transfer n3\n\n\
     Works with every system whose YAML file describes its members. Each change shows the members\n\
     before and after it, and how many more failures they survive. A change that would lose the\n\
-    quorum is refused; use --force to override.")]
+    quorum, or delete data down to fewer copies, is refused; use --force to override.")]
 pub(super) struct Members {
     #[command(subcommand)]
     action: Action,
@@ -190,7 +191,7 @@ impl Command<'_> {
                 let (nodes, retire) = (self.voters(nodes)?, *retire);
                 return self.change(&Wish::Voters { nodes, retire }).await;
             }
-            Action::Rebalance => return self.rebalance().await.map(|()| Exit::Valid),
+            Action::Rebalance => return self.rebalance().await,
             Action::Add {
                 node,
                 vote_at_once: true,
@@ -212,10 +213,7 @@ impl Command<'_> {
             retire: self.options.retires(),
             group: self.options.group,
         };
-        // Scripts rely on the exit code 0 of these dry runs, and read `objections`.
-        self.change(&Wish::Change(request))
-            .await
-            .map(|_| Exit::Valid)
+        self.change(&Wish::Change(request)).await
     }
 
     /// A name that is repeated by mistake would remove the voter that was meant.
@@ -327,7 +325,7 @@ impl Command<'_> {
         self.context.print(&result, text).map(|()| Exit::Valid)
     }
 
-    async fn rebalance(&self) -> anyhow::Result<()> {
+    async fn rebalance(&self) -> anyhow::Result<Exit> {
         let result = self.job.balance().await?;
         let plan = self.job.grant(&result.wish()).await?.plan;
         for objection in plan.objections().iter().filter(|_| !self.options.force) {
@@ -343,6 +341,11 @@ impl Command<'_> {
             "transferred"
         };
         let text = format!("{} {verb}: {}", result.moves.len(), counts.join(", "));
-        self.context.print(&result, text)
+        self.context.print(&result, text)?;
+        Ok(if gate::allows(&plan.objections(), self.options.force) {
+            Exit::Valid
+        } else {
+            Exit::Invalid
+        })
     }
 }

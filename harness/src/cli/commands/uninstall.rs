@@ -2,11 +2,11 @@
 
 use anyhow::bail;
 use clap::Args;
-use ordeal_control::cluster;
+use ordeal_control::cluster::{self, Cluster};
 use ordeal_control::stderr::note;
 use ordeal_doctor::consent;
-use ordeal_operator::hosts::takeover::objections_to_uninstall;
-use ordeal_operator::hosts::uninstall::{Removal, uninstall};
+use ordeal_operator::gate;
+use ordeal_operator::hosts::uninstall::{Removal, Uninstallation};
 use ordeal_store::exit::{Exit, Refused, UsageError};
 
 use crate::cli::Context;
@@ -18,13 +18,14 @@ use crate::cli::operate::remember_system;
 #[command(after_help = "Examples:\n  \
     ordeal uninstall --on hosts.yaml --dry-run    show what would be removed\n  \
     ordeal uninstall --on hosts.yaml              show it, ask, and remove it\n  \
-    ordeal uninstall --on hosts.yaml --yes        remove it without asking\n\n\
+    ordeal uninstall --on hosts.yaml --yes        remove what tests have left, without asking\n  \
+    ordeal uninstall --on hosts.yaml --force      also delete a deployed cluster; asks for its name\n\n\
     Heals all faults, kills all daemons, deletes programs, secrets, data, logs and locks, and restores\n\
     the files that they replaced. Also removes the users and packages that Ordeal has added.\n\
     For this machine's packages, use `ordeal doctor --uninstall`.")]
 #[expect(clippy::struct_excessive_bools, reason = "independent flags")]
 pub(super) struct Uninstall {
-    /// Do not ask
+    /// Do not ask before deleting what test runs have left
     #[arg(long)]
     yes: bool,
 
@@ -36,11 +37,11 @@ pub(super) struct Uninstall {
     #[arg(long)]
     keep_packages: bool,
 
-    /// Also delete the data that was set aside in /var/lib/ordeal
+    /// Also delete the data that was set aside in /var/lib/ordeal; needs --force
     #[arg(long)]
     delete_set_aside: bool,
 
-    /// Go on even if that harms a cluster with members on other hosts
+    /// Also delete a deployed cluster, after asking for its name
     #[arg(long)]
     force: bool,
 }
@@ -55,19 +56,29 @@ impl Uninstall {
         };
         let cluster = cluster::open(selector)?;
         cluster.enter()?;
-        self.guard(&cluster)?;
-        let approve = |removals: &[Removal]| self.confirm(removals);
-        let removals = block_on(uninstall(
-            &cluster,
-            self.keep_packages,
-            self.delete_set_aside,
-            (!self.dry_run).then_some(approve),
-        ))?;
+        let (removals, objections) = block_on(async {
+            let mut planned =
+                Uninstallation::plan(&cluster, self.keep_packages, self.delete_set_aside).await?;
+            if !self.dry_run {
+                planned.check()?;
+                self.approve(&cluster, &planned).await?;
+                planned.apply().await?;
+            }
+            Ok((planned.removals, planned.objections))
+        })?;
+
         let is_complete = removals.iter().all(|removal| removal.error.is_none());
         if is_complete && !self.dry_run {
             remember_system(selector, None)?;
         }
         context.print(&removals, text(&removals, !self.dry_run))?;
+        if !gate::allows(&objections, self.force) {
+            note(format_args!(
+                "refused without --force: {}",
+                objections.join("; ")
+            ));
+            return Ok(Exit::Invalid);
+        }
         Ok(if is_complete {
             Exit::Valid
         } else {
@@ -75,18 +86,15 @@ impl Uninstall {
         })
     }
 
-    /// Hosts with a damaged record, or with several systems, must be removable too.
-    fn guard(&self, hosts: &cluster::Cluster) -> anyhow::Result<()> {
-        match block_on(objections_to_uninstall(hosts)).map(|it| it.join("; ")) {
-            Ok(why) if why.is_empty() => {}
-            Ok(why) if self.force => note(format_args!("warning: {why}")),
-            Ok(why) if self.dry_run => note(format_args!("refused without --force: {why}")),
-            Ok(why) => bail!(Refused(format!("refused: {why}; use --force to override"))),
-            Err(error) => note(format_args!(
-                "warning: cannot tell whether the cluster has other members: {error:#}"
-            )),
+    /// What tests have left needs a yes. Any other data needs the gate.
+    async fn approve(&self, cluster: &Cluster, planned: &Uninstallation) -> anyhow::Result<()> {
+        if planned.objections.is_empty() {
+            return self.confirm(&planned.removals);
         }
-        Ok(())
+        if self.force && !self.yes {
+            note(text(&planned.removals, false));
+        }
+        gate::authorize(cluster, &planned.objections, self.force).await
     }
 
     fn confirm(&self, removals: &[Removal]) -> anyhow::Result<()> {

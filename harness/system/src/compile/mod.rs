@@ -2,6 +2,7 @@
 //!
 //! All templates must compile, and the outcome rules of every operation must cover every response.
 
+mod stored;
 mod templates;
 
 use std::collections::BTreeMap;
@@ -63,6 +64,7 @@ fn compile_merged(
 ) -> Result<System, YamlError> {
     let mut definition: Definition = source.parse()?;
     definition.type_defaults(&source.text);
+    stored::upgrade(&mut definition);
     let mut parameters = definition.parameters.clone();
     parameters.extend(definition.typed(with));
     let root = Cursor::root(source);
@@ -109,12 +111,17 @@ fn compile_merged(
         bases,
         services,
         tls: None,
+        private_files: BTreeMap::new(),
+        backup_tools: Vec::new(),
         gate: Arc::default(),
     };
     let sources = sources
         .into_iter()
         .map(|it| it.located(|path| system.local(path)));
-    system.sources = sources.collect();
+    let backup = system.definition.backup.iter();
+    let tools: Vec<&String> = backup.flat_map(|backup| &backup.sources).collect();
+    (system.backup_tools, system.sources) =
+        sources.partition(|source| tools.contains(&&source.name));
     system.tls = tls(&mut system, &strict, &root.join("tls"))?;
     memory::guard(&source.file, || templates::check(&system, &strict, &root))?;
     Ok(system)

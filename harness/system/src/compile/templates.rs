@@ -360,6 +360,17 @@ impl Check<'_> {
                 .contexts
                 .push(minijinja::context! { file => "", ..context.clone() });
         }
+        for (index, name) in backup.sources.iter().enumerate() {
+            if !self.system.definition.install.sources.contains_key(name) {
+                return Err(at
+                    .join("sources")
+                    .join(index)
+                    .error("`install.sources` has no source with this name"));
+            }
+        }
+        if let Some(check) = &backup.check {
+            with_file.command(check, &at.join("check"))?;
+        }
         with_file.command(&backup.save, &at.join("save"))?;
         with_file.command(&backup.verify, &at.join("verify"))?;
         with_file.command(&backup.restore, &at.join("restore"))

@@ -10,6 +10,13 @@ use super::Argument;
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupDefinition {
+    /// The names of those `install.sources` that only these commands need. A test run does not fetch them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sources: Vec<String>,
+    /// Runs before a backup and before a restore, and fails if the node's tools cannot handle the data of a server with
+    /// the version in `ORDEAL_SERVER_VERSION`. Each line that it prints is a reason why a restore needs `--force`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check: Option<Vec<Argument>>,
     /// Writes a consistent copy of all data to `file`, as a file or a folder, while the node serves.
     pub save: Vec<Argument>,
     /// Fails unless `file` can be restored. It runs after `save`, and may write beside `file`.

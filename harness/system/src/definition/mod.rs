@@ -12,7 +12,7 @@ pub(crate) mod origin;
 pub(crate) mod parameters;
 pub(crate) mod promises;
 pub(crate) mod roles;
-mod tls;
+pub(crate) mod tls;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::Condition;
 
 /// Certificates: either `folder` for those that Ordeal issues, or `authority` for your own.
-#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct TlsDefinition {
     /// An expression over the parameters. There are no certificates if it is false.

@@ -1,9 +1,14 @@
 //! Gives each node a certificate, if the system file has `tls.folder`.
 
+use std::sync::Arc;
+
 use anyhow::{Context, Result};
 use ordeal_control::Session;
 
+use crate::definition::tls::TlsDefinition;
 use crate::tls::authority::{NODE_FILES, issue_for_node};
+use crate::tls::cluster::ClusterTrust;
+use crate::tls::{OpenHosts, Tls};
 use crate::{Node, System};
 
 impl System {
@@ -16,8 +21,44 @@ impl System {
         files.collect()
     }
 
-    /// Issues a certificate for a node's present addresses, and writes it to its host.
+    /// Puts TLS in front of a port that the system file calls with `http`. The nodes get their certificates in `folder`,
+    /// also for `name`. The daemon's command must be changed to match.
+    pub fn protect_port(
+        &mut self,
+        port: u16,
+        folder: &str,
+        name: &str,
+        open_hosts: OpenHosts,
+    ) -> Result<()> {
+        self.definition.tls = Some(TlsDefinition {
+            folder: Some(folder.into()),
+            names: vec![name.into()],
+            ..TlsDefinition::default()
+        });
+        let mut tls = Tls::new(Vec::new(), None).map_err(anyhow::Error::msg)?;
+        tls.protected_port = Some(port);
+        tls.open_hosts = open_hosts;
+        self.tls = Some(Arc::new(tls));
+        Ok(())
+    }
+
+    /// Writes the private files to a host, and a new certificate for its node's present addresses.
     pub async fn write_certificate(&self, session: &Session, node: &Node) -> Result<()> {
+        let cluster = self.tls.as_ref().and_then(|tls| tls.cluster.get());
+        self.write_certificate_of(cluster, session, node).await
+    }
+
+    /// The same, from the authority of this cluster, or else from that of the user's tests.
+    pub async fn write_certificate_of(
+        &self,
+        cluster: Option<&ClusterTrust>,
+        session: &Session,
+        node: &Node,
+    ) -> Result<()> {
+        for (file, text) in &self.private_files {
+            session.write_file(file, text.clone(), 0o600).await?;
+        }
+
         let files = self.certificate_files();
         let Some(tls) = self.definition.tls.as_ref().filter(|_| !files.is_empty()) else {
             return Ok(());
@@ -31,9 +72,13 @@ impl System {
         }
         names.extend(tls.server_name.clone());
         names.dedup();
-        let cluster = self.tls.as_ref().and_then(|tls| tls.cluster.get());
-        let contents = issue_for_node(&node.name, names, cluster)
-            .with_context(|| format!("cannot issue a certificate for {}", node.name))?;
+
+        let contents = match cluster {
+            Some(cluster) => cluster.issue_for_node(&node.name, names),
+            None => issue_for_node(&node.name, names),
+        };
+        let contents =
+            contents.with_context(|| format!("cannot issue a certificate for {}", node.name))?;
         for ((file, content), (_, mode)) in files.iter().zip(contents).zip(NODE_FILES) {
             session.write_file(file, content, mode).await?;
         }

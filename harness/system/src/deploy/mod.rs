@@ -318,8 +318,8 @@ impl Deployment {
         self.control.host(node)
     }
 
-    /// Installs the system on a node without starting it. Old data is deleted, except that a test run sets that of an operated
-    /// cluster aside.
+    /// Installs the system on a node without starting it. Old data is deleted, except that a test run refuses that of an operated
+    /// cluster.
     pub async fn place(&self, node: &Node) -> Result<()> {
         let session = self.session(&node.name);
         let definition = &self.system.definition;

@@ -1,15 +1,14 @@
 //! Deployments for operators, whose data a test run must not delete.
 //!
-//! A run marks its data folders on each host. Data without that mark is set aside, because earlier releases
-//! recorded nothing about the clusters that they deployed.
+//! A run marks its data folders on each host. It refuses data without that mark, because a deployed cluster may
+//! have no record yet.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use ordeal_agent::requests::operated::{
-    BringBack, CreateAccount, Displace, FindDisplaced, FindUsers, MarkOperated, MarkTested,
-    SetRecord,
+    BringBack, CreateAccount, FindDisplaced, FindUsers, MarkOperated, MarkTested, SetRecord,
 };
 use ordeal_control::cluster::Kind;
 use ordeal_control::daemon::Daemon;
@@ -63,53 +62,45 @@ impl System {
 impl Deployment {
     /// Makes a node's data folders those of this deployment, before they are emptied.
     pub(super) async fn take_over(&self, node: &Node) -> Result<()> {
-        let (session, definition) = (self.session(&node.name), &self.system.definition);
-        let (name, data) = (&definition.name, &definition.data);
-        let is_test = matches!(self.purpose, Purpose::Test);
-        let mark_tested = || {
-            session.ask(MarkTested {
-                system: name.clone(),
-                folders: data.clone(),
-            })
-        };
-        if self.control.kind() == Kind::Services || is_test && mark_tested().await? {
+        let session = self.session(&node.name);
+        let name = &self.system.definition.name;
+        let folders = self.system.definition.data.clone();
+        if self.control.kind() == Kind::Services {
             return Ok(());
         }
+
+        if matches!(self.purpose, Purpose::Test) {
+            let system = name.clone();
+            let is_free = session.ask(MarkTested { system, folders }).await?;
+            ensure!(
+                is_free,
+                "{} has data of a deployed cluster, which a test would delete; use another host, or delete it with \
+                 `ordeal uninstall --on {}`",
+                node.name,
+                self.control.selector()
+            );
+            return Ok(());
+        }
+
+        // Another system may use the same folders.
         let users = session
             .ask(FindUsers {
-                folders: data.clone(),
+                folders: folders.clone(),
             })
             .await?;
-        let mut users: BTreeSet<&str> = users.iter().map(|it| Daemon::node_of_log(it)).collect();
-        users.remove(name.as_str());
-        for user in &users {
-            Daemon::named(user).kill(session).await?;
+        let mut others: BTreeSet<&str> =
+            users.iter().map(|user| Daemon::node_of_log(user)).collect();
+        others.remove(name.as_str());
+        for other in others {
+            Daemon::named(other).kill(session).await?;
+            Daemon::named(other).set_aside(session).await?;
+            let forget = SetRecord {
+                system: other.into(),
+                record: None,
+            };
+            session.ask(forget).await?;
         }
-        if is_test {
-            self.keep_operated(node).await?;
-        }
-        for user in &users {
-            Daemon::named(user).set_aside(session).await?;
-            session
-                .ask(SetRecord {
-                    system: (*user).into(),
-                    record: None,
-                })
-                .await?;
-        }
-        if !is_test {
-            return Ok(session
-                .ask(MarkOperated {
-                    folders: data.clone(),
-                })
-                .await?);
-        }
-        ensure!(
-            mark_tested().await?,
-            "{} still has the data of an operated cluster",
-            node.name
-        );
-        Ok(())
+        Ok(session.ask(MarkOperated { folders }).await?)
     }
 
     /// Creates the daemon's account for an operated cluster. On a host that cannot have it, the daemon stays root.
@@ -138,32 +129,6 @@ impl Deployment {
         Ok(())
     }
 
-    /// Sets a node's data aside, with an archive of the files that the run is about to replace.
-    async fn keep_operated(&self, node: &Node) -> Result<()> {
-        let (session, system) = (self.session(&node.name), &self.system);
-        let [others, own] = system.keep_data(session).await?;
-        let places = [&others[..], &own].concat();
-        let Some(first) = places.first() else {
-            return Ok(());
-        };
-        tracing::warn!(
-            "{}: the data of an earlier cluster was set aside in {}; `ordeal cluster bring-back` restores it",
-            node.name,
-            places.join(", ")
-        );
-        let definition = &system.definition;
-        let mut files = system.certificate_files();
-        files.extend(system.uploads(node)?.into_iter().map(|upload| upload.to));
-        files.extend(definition.files.keys().chain(&definition.secret).cloned());
-        Ok(session
-            .ask(Displace {
-                archive: format!("{first}.tar"),
-                files,
-                places: own,
-            })
-            .await?)
-    }
-
     /// The data folders of a host from which a test run has displaced an operated cluster. Fails if
     /// [`bring_back`](Self::bring_back) would have to delete other data than a run's.
     pub async fn displaced(session: &Session) -> Result<Vec<String>> {
@@ -183,6 +148,19 @@ impl Deployment {
             daemon.set_aside(session).await?;
         }
         Ok(session.ask(BringBack).await?)
+    }
+
+    /// Gives a node its packages and programs, and leaves its data alone.
+    pub async fn provide_programs(&self, node: &Node) -> Result<()> {
+        self.system
+            .install_packages(self.session(&node.name))
+            .await?;
+        self.claim_upgrade(&self.system, node).await?;
+        match &self.purpose {
+            Purpose::Operation { donor: Some(donor) } => self.copy_programs(donor, node).await?,
+            _ => drop(self.upload(&self.system, node, &[]).await?),
+        }
+        Ok(())
     }
 
     /// Copies a node's programs from another host.

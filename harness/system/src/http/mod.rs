@@ -85,14 +85,19 @@ impl Address {
             .parse()
             .map_err(|error: http::uri::InvalidUri| invalid(&error.to_string()))?;
         let (authority, tls) = match (uri.scheme_str(), uri.authority(), tls) {
-            (Some("http"), Some(authority), _) => (authority, None),
+            (Some("http"), Some(authority), tls) => {
+                let port = authority.port_u16().unwrap_or(80);
+                let tls = tls.filter(|tls| tls.protected_port == Some(port));
+                (authority, tls.cloned())
+            }
             (Some("https"), Some(authority), Some(tls)) => (authority, Some(Arc::clone(tls))),
             (Some("https"), Some(_), None) => return Err(invalid(NEEDS_TLS)),
             _ => return Err(invalid("expected http://HOST:PORT")),
         };
         let host = authority.host();
         let port = match authority.as_str().strip_prefix(host) {
-            Some("") => Some(if tls.is_some() { 443 } else { 80 }),
+            Some("") if uri.scheme_str() == Some("https") => Some(443),
+            Some("") => Some(80),
             _ => authority.port_u16(),
         };
         let port = port.ok_or_else(|| invalid("expected http://HOST:PORT"))?;
@@ -109,15 +114,24 @@ impl Address {
         })
     }
 
+    fn tls(&self) -> Option<&Tls> {
+        let tls = self.tls.as_deref();
+        tls.filter(|tls| !tls.open_hosts.contains(&self.host))
+    }
+
     fn origin(&self) -> String {
         let authority = self.authority.to_str().unwrap_or(&self.host);
-        let scheme = if self.tls.is_some() { "https" } else { "http" };
+        let scheme = if self.tls().is_some() {
+            "https"
+        } else {
+            "http"
+        };
         format!("{scheme}://{authority}")
     }
 
     /// True if the server presents the first certificate of a file in PEM. None without TLS.
     pub async fn presents(&self, certificate: &str, limit: Duration) -> io::Result<Option<bool>> {
-        let Some(tls) = &self.tls else {
+        let Some(tls) = self.tls() else {
             return Ok(None);
         };
         let comparing = async {
@@ -245,7 +259,7 @@ pub async fn ask(
             .pool_max_idle_per_host(0);
         client.build().expect("the options are valid")
     });
-    if address.tls.is_some() || route::is_tunnelled(&address.host) {
+    if address.tls().is_some() || route::is_tunnelled(&address.host) {
         return Connection::default().send(address, request, limit).await;
     }
     let (parts, body) = request.into_parts();
@@ -339,7 +353,7 @@ impl Open {
             timeout_at(deadline.min(Instant::now() + CONNECT_TIMEOUT), connecting).await;
         let connected = connected.map_err(|_| Failure::unreachable())?;
         let mut stream = connected.map_err(|error| Failure::new(&error, true))?;
-        if let Some(tls) = &address.tls {
+        if let Some(tls) = address.tls() {
             stream = match timeout_at(deadline, tls.connect(&address.host, stream)).await {
                 Ok(Ok(stream)) => stream,
                 Ok(Err(error)) => return Err(Failure::Unsent(format!("TLS handshake: {error}"))),

@@ -1,18 +1,16 @@
 //! The user's private certificate authority, for clusters under test.
 //!
-//! It lasts from one command to the next, so that `ordeal cluster` can call the nodes of an earlier
-//! deployment. Its key never leaves this machine. Certificates are valid at any time, because faults
-//! change the clocks.
+//! It lasts from one command to the next, so that `ordeal cluster` can call the nodes of a run. Its key never
+//! leaves this machine. Certificates are valid at any time, because faults change the clocks.
 //!
-//! An operated cluster also trusts an authority of its own, whose key is on its hosts. With that one, other
-//! operators issue the certificates of nodes that join.
+//! A deployed cluster does not trust it, and has [an authority of its own](super::cluster).
 
 use std::fs::{self, OpenOptions};
 use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use ordeal_control::user_state;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
@@ -26,64 +24,21 @@ pub(crate) const NODE_FILES: [(&str, u32); 3] = [
     ("node.key", 0o600),
 ];
 
-const OF_USER: &str = "Ordeal test authority";
-const OF_CLUSTER: &str = "Ordeal cluster authority";
-
-/// The certificates of an operated cluster, in PEM.
-#[derive(Clone)]
-pub struct ClusterTrust {
-    /// The authorities that its nodes trust.
-    pub authorities: String,
-    /// A certificate that they accept from a client.
-    pub certificate: String,
-    /// The key of that certificate.
-    pub key: String,
-    /// The key of the cluster's own authority. The clusters of earlier releases have none.
-    pub authority_key: Option<String>,
-}
-
-impl std::fmt::Debug for ClusterTrust {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ClusterTrust").finish_non_exhaustive()
-    }
-}
-
-impl ClusterTrust {
-    /// The certificates for a new cluster of this user.
-    pub fn generate() -> Result<Self> {
-        let key = KeyPair::generate()?;
-        let own = authority(OF_CLUSTER).self_signed(&key)?.pem();
-        Ok(Self {
-            authorities: read("authority.pem")? + &own,
-            certificate: read("client.pem")?,
-            key: read("client.key")?,
-            authority_key: Some(key.serialize_pem()),
-        })
-    }
-
-    /// Fails unless this user can issue certificates that the cluster trusts.
-    pub fn check_issuer(&self) -> Result<()> {
-        issuer(Some(self)).map(drop)
-    }
-}
+pub(super) const OF_USER: &str = "Ordeal test authority";
 
 fn read(name: &str) -> Result<String> {
     let file = folder().map_err(anyhow::Error::msg)?.join(name);
     fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))
 }
 
-/// The user's authority, or the cluster's if the cluster does not trust the user's.
-fn issuer(cluster: Option<&ClusterTrust>) -> Result<Issuer<'static, KeyPair>> {
-    let own = read("authority.pem")?;
-    let (name, key) = match cluster.filter(|it| !it.authorities.contains(&own)) {
-        None => (OF_USER, read("authority.key")?),
-        Some(cluster) => {
-            let why = "only the user who deployed this cluster can issue its certificates; copy \
-                       ~/.local/state/ordeal/tls from that user";
-            (OF_CLUSTER, cluster.authority_key.clone().context(why)?)
-        }
-    };
-    Ok(Issuer::new(authority(name), KeyPair::from_pem(&key)?))
+/// The user's authority, if it is one of these.
+pub(super) fn issuer_among(authorities: &str) -> Result<Issuer<'static, KeyPair>> {
+    ensure!(
+        authorities.contains(&read("authority.pem")?),
+        "only the user who deployed this cluster can issue its certificates; copy ~/.local/state/ordeal/tls from that user"
+    );
+    let key = KeyPair::from_pem(&read("authority.key")?)?;
+    Ok(Issuer::new(authority(OF_USER), key))
 }
 
 /// The folder with the authority and the certificate of clients. They are created on first use.
@@ -103,20 +58,18 @@ pub(super) fn folder() -> Result<PathBuf, String> {
     Ok(folder)
 }
 
-/// The contents of [`NODE_FILES`] for a node with these names and addresses. Nodes call each other, so
-/// the certificate is also one for a client.
-pub(crate) fn issue_for_node(
-    node: &str,
-    names: Vec<String>,
-    cluster: Option<&ClusterTrust>,
-) -> Result<[String; 3]> {
-    let issuer = issuer(cluster)?;
+/// The contents of [`NODE_FILES`] for a node under test.
+pub(crate) fn issue_for_node(node: &str, names: Vec<String>) -> Result<[String; 3]> {
+    let authorities = read("authority.pem")?;
+    let (certificate, key) = issue(node, of_node(names)?, &issuer_among(&authorities)?)?;
+    Ok([authorities, certificate, key])
+}
+
+/// For a node with these names and addresses. Nodes call each other, so [`issue`] also makes it one for a client.
+pub(super) fn of_node(names: Vec<String>) -> Result<CertificateParams> {
     let mut params = CertificateParams::new(names)?;
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-    let (certificate, key) = issue(node, params, &issuer)?;
-    let authorities =
-        cluster.map_or_else(|| read("authority.pem"), |it| Ok(it.authorities.clone()));
-    Ok([authorities?, certificate, key])
+    Ok(params)
 }
 
 fn create(parent: &Path, folder: &Path) -> Result<()> {
@@ -144,7 +97,7 @@ fn create(parent: &Path, folder: &Path) -> Result<()> {
     Ok(fs::rename(temporary.path(), folder)?)
 }
 
-fn authority(name: &str) -> CertificateParams {
+pub(super) fn authority(name: &str) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name = common_name(name);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -153,7 +106,7 @@ fn authority(name: &str) -> CertificateParams {
 }
 
 /// Returns a certificate and its new key.
-fn issue(
+pub(super) fn issue(
     name: &str,
     mut params: CertificateParams,
     issuer: &Issuer<KeyPair>,

@@ -3,20 +3,25 @@
 //! Nothing is read or created before it is needed, so that checking a system file makes no keys.
 
 pub(crate) mod authority;
+pub(crate) mod cluster;
 
+use std::collections::BTreeSet;
 use std::io;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::{Duration, SystemTime};
 
 use ordeal_control::route::Stream;
-use rustls::client::WantsClientCert;
+use rustls::client::{WantsClientCert, verify_server_cert_signed_by_trust_anchor};
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::{ClientConfig, ConfigBuilder, RootCertStore};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{CertificateError, ClientConfig, ConfigBuilder, RootCertStore};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use self::authority::ClusterTrust;
+use self::cluster::ClusterTrust;
 
 /// The names of a client's files, and the environment variables that give client programs their paths.
 const FILES: [(&str, &str); 3] = [
@@ -35,6 +40,29 @@ pub struct Tls {
     copies: OnceLock<PathBuf>,
     pub(crate) cluster: OnceLock<ClusterTrust>,
     config: OnceLock<Result<Arc<ClientConfig>, String>>,
+    /// A port with TLS that the system file calls with `http`.
+    pub(crate) protected_port: Option<u16>,
+    pub(crate) open_hosts: OpenHosts,
+}
+
+/// The addresses of the nodes that have no TLS yet, while a cluster gets it. Its clones share one set.
+#[derive(Clone, Debug, Default)]
+pub struct OpenHosts(Arc<Mutex<BTreeSet<IpAddr>>>);
+
+impl OpenHosts {
+    pub fn set(&self, address: IpAddr, is_open: bool) {
+        let mut open = self.0.lock().expect("no holder panics");
+        if is_open {
+            open.insert(address);
+        } else {
+            open.remove(&address);
+        }
+    }
+
+    pub(crate) fn contains(&self, host: &str) -> bool {
+        let open = self.0.lock().expect("no holder panics");
+        !open.is_empty() && host.parse().is_ok_and(|address| open.contains(&address))
+    }
 }
 
 impl Tls {
@@ -45,6 +73,8 @@ impl Tls {
             copies: OnceLock::new(),
             cluster: OnceLock::new(),
             config: OnceLock::new(),
+            protected_port: None,
+            open_hosts: OpenHosts::default(),
         })
     }
 
@@ -117,6 +147,27 @@ impl Tls {
             None => load(&self.files()?).map(Arc::new),
         };
         self.config.get_or_init(load).clone()
+    }
+}
+
+/// The time at which the first certificate of a file in PEM expires.
+pub fn expiry(pem: &str) -> anyhow::Result<SystemTime> {
+    // A verification at the end of time fails with the date, which saves a second parser for certificates.
+    let end_of_time = UnixTime::since_unix_epoch(Duration::MAX);
+    let der = CertificateDer::from_pem_slice(pem.as_bytes())?;
+    let certificate = ParsedCertificate::try_from(&der)?;
+    match verify_server_cert_signed_by_trust_anchor(
+        &certificate,
+        &RootCertStore::empty(),
+        &[],
+        end_of_time,
+        &[],
+    ) {
+        Err(rustls::Error::InvalidCertificate(CertificateError::ExpiredContext {
+            not_after,
+            ..
+        })) => Ok(SystemTime::UNIX_EPOCH + Duration::from_secs(not_after.as_secs())),
+        other => anyhow::bail!("cannot read the expiry of the certificate: {other:?}"),
     }
 }
 

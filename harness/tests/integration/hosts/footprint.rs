@@ -67,7 +67,7 @@ fn a_user_is_asked_once_for_each_host_and_folder() {
     assert!(!at_terminal(&hosts, "run test.yaml", "n").contains("Continue?"));
 
     write_system(&hosts, "/srv/other");
-    let deploy = "cluster deploy --system ./idle.yaml";
+    let deploy = "cluster deploy --system ./idle.yaml --insecure";
     let shown = ["delete everything in /srv/other", "nothing was changed"];
     assert_contains(&at_terminal(&hosts, deploy, "n"), &shown);
     assert!(!hosts.path("n1", "/srv/other").exists());
@@ -150,9 +150,9 @@ fn folders_that_others_need_are_refused() {
     }
     // Operators' commands have no checks in advance.
     write_system(&hosts, "/srv/above");
-    let mut deploy = hosts.ordeal("cluster deploy --system ./idle.yaml --force --on hosts.yaml");
-    let name = hosts.folder.path().file_name().expect("a name").display();
-    let output = deploy.input(format!("{name}\n")).exits(3);
+    let output = hosts
+        .forced("cluster deploy --system ./idle.yaml --insecure")
+        .exits(3);
     assert_contains(&output.stderr, &["mounted below it"]);
 
     for (log, why) in [

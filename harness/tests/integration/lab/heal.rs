@@ -135,7 +135,7 @@ fn a_manual_fault_ends_by_itself_and_leaves_nothing() {
     assert!(is_healed(&lab) && has_daemon(&lab));
     let journals = lab.folder.join("store/by-hand").read_dir();
     let left = journals.expect("a folder").count();
-    assert_eq!(left, 1, "only the failed fault keeps its journal");
+    assert_eq!(left, 0, "a fault that has touched no node keeps no journal");
 }
 
 #[test]

@@ -197,7 +197,7 @@ fn no_command_loses_the_data_of_etcd() {
     lab.forced("cluster wipe").exits(0);
     lab.ordeal("cluster deploy --system etcd").exits(0);
 
-    let retired = lab.ordeal("members remove n4 --retire").exits(0).stdout;
+    let retired = lab.forced("members remove n4 --retire").exits(0).stdout;
     assert_contains(&retired, &["its data deleted"]);
     assert_eq!(files(&lab, "n4", ETCD_DATA), "");
     lab.ordeal("members add n4").exits(0);
@@ -309,7 +309,7 @@ fn retire_without_a_quorum(lab: &Lab) {
 
     lab.ordeal(&format!("cluster start {stopped}")).exits(0);
     wait_until("the removal can be finished", || {
-        lab.ordeal(&retire).attempt().code == Some(0)
+        lab.forced(&retire).attempt().code == Some(0)
     });
     assert_eq!(files(lab, leaving, DATA), "");
 }

@@ -7,7 +7,7 @@ use std::process::Command;
 use serde_json::json;
 
 use crate::support::{
-    Hosts, Lab, Run, assert_contains, built, has_root, install, kill, repository, wait_until,
+    Hosts, Run, assert_contains, built, has_root, install, kill, repository, wait_until,
 };
 
 /// A command of an operator with an empty home folder. `inventory` has words such as `n1=11`: a name, and the
@@ -92,13 +92,10 @@ fn the_order_names_and_gaps_of_an_inventory_change_nothing() {
         (&done["steps"], &json!("done"))
     );
 
-    let planned = colleague(&hosts, "a=11 b=12", "uninstall --dry-run").exits(0);
+    let planned = colleague(&hosts, "a=11 b=12", "uninstall --dry-run").exits(1);
     assert_contains(&planned.stderr, &["refused without --force"]);
     let partial = colleague(&hosts, "a=11 b=12", "uninstall --yes").exits(1);
-    assert_contains(
-        &partial.stderr,
-        &["members that the inventory lacks", "--force"],
-    );
+    assert_contains(&partial.stderr, &["is deployed on a, b", "--force"]);
     assert!(
         hosts
             .path("n2", "/var/lib/ordeal/data/identity.json")
@@ -237,7 +234,7 @@ fn a_member_of_etcd_is_replaced_when_it_is_dead_and_can_move() {
     }
     install("etcd-server", "etcd");
     let hosts = Hosts::up_with(4, &[]).expect("this is root");
-    owner(&hosts, "cluster deploy n1 n2 n3 --system etcd").exits(0);
+    owner(&hosts, "cluster deploy n1 n2 n3 --system etcd --insecure").exits(0);
     owner(&hosts, "cluster stop n3").exits(0);
     hosts.sh("n3", "rm -r /var/lib/ordeal/etcd/*").exits(0);
     let other = |line| colleague(&hosts, "d=14 c=13 b=12 a=11", line);
@@ -270,7 +267,7 @@ fn an_etcd_of_somebody_else_is_only_changed_through_its_api() {
     let etcd = |line| owner(&hosts, &format!("{line} --system etcd"));
     wait_for_success(etcd("cluster health"));
     for line in [
-        "cluster deploy --force",
+        "cluster deploy --force --insecure",
         "cluster wipe n2 --force",
         "members remove n3 --retire",
     ] {
@@ -281,83 +278,6 @@ fn an_etcd_of_somebody_else_is_only_changed_through_its_api() {
         json!([1, 2])
     );
     hosts.sh_on_each("test -d /var/lib/theirs/member && test ! -e /var/lib/ordeal");
-}
-
-#[test]
-fn a_run_sets_an_operated_cluster_aside_and_uninstalling_keeps_it() {
-    let Some(lab) = Lab::up("aside", 1) else {
-        return;
-    };
-    lab.ordeal("cluster --http-port 7001 deploy --system raft-node-tls")
-        .exits(0);
-    lab.ordeal("kv put answer 42").exits(0);
-    let playbook = "{name: short, system: {use: raft-node}, nodes: 1, time: {before: 1s, during: 0s, after: 0s},
-                     workloads: [{kind: register, rate: 20/s}]}";
-    let (kept, run) = ("/var/lib/ordeal/data.set-aside.1", || {
-        lab.run(playbook).attempt().stderr
-    });
-    assert_contains(&run(), &[kept]);
-    assert!(!run().contains("set aside"));
-    assert_eq!(
-        lab.json("cluster status")["nodes"][0]["set_aside"],
-        json!([kept])
-    );
-
-    assert_contains(
-        &lab.ordeal("cluster status").exits(0).stdout,
-        &["cluster bring-back"],
-    );
-    let marks = "/var/lib/ordeal/clusters/tested";
-    lab.exec("n1", &["mv", marks, "/tmp/marks"]).exits(0);
-    let refused = lab.ordeal("cluster bring-back").exits(1).stderr;
-    assert_contains(&refused, &["has data that is not a test run's"]);
-    lab.exec("n1", &["mv", "/tmp/marks", marks]).exits(0);
-    lab.ordeal("cluster bring-back --dry-run").exits(0);
-    lab.ordeal("cluster bring-back").exits(0);
-    lab.ordeal("cluster bring-back").exits(1);
-    lab.ordeal("cluster start").exits(0);
-    wait_until("the key is back", || {
-        lab.ordeal("kv get answer").attempt().stdout == "42\n"
-    });
-
-    assert_contains(&run(), &[kept]);
-    for (flag, stays) in [("", true), ("--delete-set-aside", false)] {
-        assert_contains(
-            &lab.ordeal(&format!("uninstall --yes {flag}"))
-                .exits(0)
-                .stdout,
-            &[kept],
-        );
-        assert_eq!(
-            lab.exec_ok("n1", &["test", "-e", &format!("{kept}/identity.json")]),
-            stays
-        );
-    }
-}
-
-#[test]
-fn bringing_a_cluster_back_takes_the_runs_folder_and_spares_other_hosts() {
-    let Some(lab) = Lab::deployed("back", 3) else {
-        return;
-    };
-    lab.ordeal("kv put answer 42").exits(0);
-    lab.forced("cluster stop").exits(0);
-    let older = "/var/lib/ordeal/data.set-aside.1/older";
-    lab.exec("n1", &["mkdir", "-p", older]).exits(0);
-    let playbook = "{name: short, system: {use: raft-node}, nodes: 1, time: {before: 1s, during: 0s, after: 0s},
-                     workloads: [{kind: register, rate: 20/s}]}";
-    assert_contains(&lab.run(playbook).attempt().stderr, &["data.set-aside.2"]);
-
-    let history = lab.json("cluster history --limit 1");
-    assert_eq!(history[0]["steps"], json!(["take the hosts for test runs"]));
-
-    let back = lab.json("cluster bring-back");
-    assert_eq!(back, json!({"hosts": {"n1": ["/var/lib/ordeal/data"]}}));
-    lab.ordeal("cluster start").exits(0);
-    wait_until("the key is back", || {
-        lab.ordeal("kv get answer").attempt().stdout == "42\n"
-    });
-    assert!(lab.exec_ok("n1", &["test", "-e", older]));
 }
 
 fn only_a_crash_is_followed_by_a_restart(hosts: &Hosts) {
@@ -429,7 +349,7 @@ fn systemd_starts_a_node_at_boot_unless_it_was_stopped_or_has_no_data() {
     hosts.sh_on_each("rm -r /var/lib/ordeal/data/*");
     assert!(!starts_at_boot());
 
-    owner(&hosts, "uninstall --yes").exits(0);
+    hosts.forced("uninstall").exits(0);
     hosts.sh("n1", "id ordeal-node").exits(1);
     assert_eq!(
         hosts

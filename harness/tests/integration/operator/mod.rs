@@ -3,7 +3,9 @@
 mod accidents;
 mod data;
 mod hosts;
+mod protection;
 mod random;
+mod service;
 mod trouble;
 mod verbs;
 mod watch;

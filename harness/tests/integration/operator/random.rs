@@ -241,7 +241,7 @@ fn play(system: &str, api: Api) {
     println!("ORDEAL_SEED={seed}");
     hosts
         .ordeal(&format!(
-            "cluster deploy n1 n2 n3 n4 --system {system} --on hosts.yaml"
+            "cluster deploy n1 n2 n3 n4 --insecure --system {system} --on hosts.yaml"
         ))
         .exits(0);
     let load = Load::on_hosts(&hosts, api);

@@ -119,7 +119,7 @@ fn nothing_acknowledged_is_lost_while_an_operator_changes_every_node() {
     lab.ordeal("cluster deploy --join n6").exits(0);
     lab.ordeal("members replace n2 n6 --retire").exits(0);
     let old_leader = leader(&lab);
-    lab.ordeal(&format!("members remove {old_leader} --retire"))
+    lab.forced(&format!("members remove {old_leader} --retire"))
         .exits(0);
 
     let wiped = ["n4", "n5"].into_iter().find(|node| **node != old_leader);
@@ -230,7 +230,10 @@ fn removed_members_are_left_out_by_every_command() {
     let backup = lab.folder.join("b.tgz");
     let mode = backup.metadata().expect("a file").permissions().mode();
     assert_eq!(mode & 0o077, 0, "only the owner can read the data");
-    let paused = lab.json("fault pause all --for 1ms");
+    let paused = lab
+        .forced("fault pause all --for 1ms --json")
+        .exits(0)
+        .json();
     assert_eq!(paused["nodes"], serde_json::json!(["n2", "n3", "n4"]));
     let restarted = lab.ordeal("cluster restart").exits(0).stdout;
     assert!(
@@ -240,7 +243,7 @@ fn removed_members_are_left_out_by_every_command() {
 
     // Wiping a former member needs no confirmation.
     lab.ordeal("cluster wipe n1").exits(0);
-    lab.ordeal("members remove n2 --retire").exits(0);
+    lab.forced("members remove n2 --retire").exits(0);
     let status = lab.json("cluster status");
     assert_eq!(status["nodes"][1]["daemon"], "stopped", "{status:#}");
 }

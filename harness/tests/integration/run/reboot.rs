@@ -27,7 +27,7 @@ fn a_node_of_a_lab_forgets_its_connections_and_its_run_folder() {
         connection
             .write_all(b"GET /ready HTTP/1.1\r\nhost: localhost\r\n")
             .unwrap();
-        lab.ordeal("fault reboot n1 --for 1ms").exits(0);
+        lab.forced("fault reboot n1 --for 1ms").exits(0);
         // After a kill, the end of the connection would have arrived.
         connection.set_nonblocking(true).unwrap();
         assert_eq!(

@@ -62,7 +62,7 @@ fn a_system_forms_its_cluster_once_and_mixes_http_with_a_program() {
     ];
     assert_contains(&error, &expected);
 
-    lab.ordeal("uninstall --yes").exits(0);
+    lab.forced("uninstall").exits(0);
     assert!(!lab.exec_ok("n1", &["test", "-e", "/opt/dist"]));
 }
 
@@ -110,17 +110,17 @@ fn faults_and_commands_reach_one_role_or_all_daemons_of_a_node() {
     lab.forced("cluster deploy --system two.yaml").exits(0);
     let is_running = |program| lab.exec_ok("n2", &["pgrep", "-f", program]);
     let running = || ["^sleep 1d|^sh -c echo begun; sleep", "^/var/lib/ordeal/bin"].map(is_running);
-    lab.ordeal("cluster kill n2").exits(0);
+    lab.forced("cluster kill n2").exits(0);
     assert_eq!(running(), [false, false]);
     let roles = &lab.json("cluster status")["nodes"][1]["roles"];
     assert_eq!(
         *roles,
         serde_json::json!({"helper": "stopped", "raft": "stopped"})
     );
-    lab.ordeal("cluster restart n2").exits(0);
+    lab.forced("cluster restart n2").exits(0);
     assert_eq!(running(), [true, true]);
     let fault = lab
-        .ordeal("fault pause --for 0s")
+        .forced("fault pause --for 0s")
         .arg("{role: raft}")
         .exits(0);
     assert_contains(&fault.text(), &["raft on n2 paused"]);
@@ -128,7 +128,7 @@ fn faults_and_commands_reach_one_role_or_all_daemons_of_a_node() {
         &lab.ordeal("cluster logs n2").exits(0).stdout,
         &["n2@helper"],
     );
-    lab.ordeal("uninstall --yes").exits(0);
+    lab.forced("uninstall").exits(0);
     assert_eq!(running(), [false, false]);
 }
 
@@ -220,10 +220,9 @@ fn a_server_with_a_certificate_of_another_authority_is_refused() {
     let Some(lab) = Lab::up("tls", 1) else {
         return;
     };
-    let [own, other] = ["own", "other"].map(|name| lab.folder.join(name));
-    let deploy = "cluster deploy --system raft-node-tls";
-    for state in [&other, &own] {
-        lab.forced(deploy).env("XDG_STATE_HOME", state).exits(0);
+    for folder in ["other", "own"] {
+        lab.forced("cluster deploy --system raft-node-tls").exits(0);
+        lab.ordeal("cluster credentials").arg(folder).exits(0);
     }
     let status = |tls: &str| {
         let system = format!("extends: raft-node-tls\ntls: {{folder: null, {tls}}}");
@@ -232,12 +231,10 @@ fn a_server_with_a_certificate_of_another_authority_is_refused() {
             .exits(0)
             .text()
     };
-    let client = "certificate: own/ordeal/tls/client.pem, key: own/ordeal/tls/client.key";
-    let trusted = "authority: own/ordeal/tls/authority.pem";
+    let client = "certificate: own/client.pem, key: own/client.key";
+    let trusted = "authority: own/authority.pem";
     assert_contains(&status(&format!("{trusted}, {client}")), &["leader n1"]);
     assert!(!status(trusted).contains("leader n1"));
-    let foreign = status(&format!(
-        "authority: other/ordeal/tls/authority.pem, {client}"
-    ));
+    let foreign = status(&format!("authority: other/authority.pem, {client}"));
     assert_contains(&foreign, &["TLS handshake: invalid peer certificate"]);
 }

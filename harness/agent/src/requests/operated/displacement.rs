@@ -1,7 +1,7 @@
 //! Tells the data of test runs, which the next run deletes, from that of operated clusters.
 //!
-//! `tested` lists the folders of runs. `displaced` names an archive of a cluster that a run has replaced, and then the places to
-//! which its data was moved. `displaced.begun` exists while that data is on its way back.
+//! `tested` lists the folders of runs. `displaced` names an archive of a cluster that a run of release 0.4 or earlier has
+//! replaced, and then the places to which its data was moved. `displaced.begun` exists while that data is on its way back.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{clusters, record_of, store};
 use crate::requests::daemons::Pidfile;
-use crate::requests::host::{lasting, paths, tools, volatile};
+use crate::requests::host::{lasting, paths, tools};
 use crate::requests::{Effect, Exchange, Request};
 
 fn store_lines(name: &str, lines: &[String]) -> Result<()> {
@@ -124,54 +124,6 @@ impl Request for FindUsers {
             }
         }
         Ok(users)
-    }
-}
-
-/// Packs a cluster's files and all that describes its nodes, and records where its data has gone.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Displace {
-    pub archive: String,
-    pub files: Vec<String>,
-    pub places: Vec<String>,
-}
-
-impl Request for Displace {
-    type Reply = ();
-    const NAME: &str = "displace";
-    const EFFECT: Effect = Effect::Once;
-    const LIMIT: Duration = Duration::from_secs(600);
-
-    fn apply(self, _: &Exchange) -> Result<()> {
-        if !clusters("tested").exists() {
-            store_lines("tested", &[])?;
-        }
-        let mut files: Vec<PathBuf> = self
-            .files
-            .iter()
-            .map(PathBuf::from)
-            .chain([clusters("tested")])
-            .collect();
-        for (folder, suffix) in [
-            (clusters(""), ".json"),
-            (lasting("daemons"), ""),
-            (volatile("daemons"), ".start"),
-            (volatile("daemons"), ".roles"),
-        ] {
-            files.extend(paths::matching(&folder, "", suffix)?);
-        }
-        let names: Vec<String> = files
-            .iter()
-            .filter(|it| it.exists())
-            .map(|it| paths::text(it).trim_start_matches('/').to_owned())
-            .collect();
-        // It has the cluster's secrets.
-        paths::replace(self.archive.as_ref(), 0o600, "")?;
-        tools::run_long(&tools::words(
-            &["tar", "-C", "/", "-cf", &self.archive, "--"],
-            &names,
-        ))?;
-        paths::sync(self.archive.as_ref())?;
-        store_lines("displaced", &[vec![self.archive], self.places].concat())
     }
 }
 

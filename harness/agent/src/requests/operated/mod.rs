@@ -10,7 +10,7 @@ use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
 pub use boot::SetUnit;
-pub use displacement::{BringBack, Displace, FindDisplaced, FindUsers, MarkOperated, MarkTested};
+pub use displacement::{BringBack, FindDisplaced, FindUsers, MarkOperated, MarkTested};
 
 use super::daemons::{Pidfile, login};
 use super::host::{lasting, paths, tools};

@@ -5,6 +5,7 @@
 //! join it.
 
 mod copy;
+mod descent;
 mod restore;
 mod staging;
 mod verification;
@@ -45,8 +46,24 @@ pub fn require_support(system: &Arc<System>) -> anyhow::Result<()> {
 }
 
 impl Job<'_> {
+    /// Fails unless a backup of this node can be written to this file. Changes nothing.
+    pub(crate) async fn check_backup(&self, file: &Path, node: &str) -> anyhow::Result<()> {
+        let operator = self.operator;
+        self.new_backup(file)?;
+        descent::require_replaceable(file, &operator.site.record.borrow())?;
+
+        if operator.system.definition.backup.is_some() {
+            let node = operator.node(operator.host(node));
+            let version = operator.probes.version(node).await.transpose();
+            let version = version.map_err(anyhow::Error::msg)?.unwrap_or_default();
+            // What a restore would lose is a question for that day.
+            self.check_tools(&operator.system, node, &version).await?;
+        }
+        Ok(())
+    }
+
     /// Opens the file of a backup, which only appears when it is finished.
-    pub(crate) fn new_backup(&self, file: &Path) -> anyhow::Result<NewBackup> {
+    fn new_backup(&self, file: &Path) -> anyhow::Result<NewBackup> {
         ensure!(
             self.force || !file.exists(),
             UsageError(format!(
@@ -158,6 +175,8 @@ impl Job<'_> {
             taken,
             bytes: 0,
             sha256: String::new(),
+            record: (operator.site.is_operated() && !record.system.is_assumed)
+                .then(|| record.clone().into()),
         })
     }
 }

@@ -4,12 +4,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context as _, bail, ensure};
+use ordeal_agent::requests::files::FileChange;
 use ordeal_control::Call;
 use ordeal_store::exit::UsageError;
-use ordeal_system::System;
+use ordeal_system::{BackupDefinition, Deployment, System};
 
 use super::verification::inspect;
-use super::{TIMEOUT, staging};
+use super::{TIMEOUT, descent, staging};
 use crate::Operator;
 use crate::actions::deploy::{Supply, entry_of};
 use crate::actions::raft_node::founding::read_lineage;
@@ -19,6 +20,13 @@ use crate::job::{Effects, Event, Founded, Job};
 use crate::plan::{Snapshot, Wish};
 use crate::raft_node::{Installation, UNNAMED, joining_only};
 use crate::record::{Entry, Record, program_digests};
+
+/// Moves all that is in the folder `$1` into the folder `$2`, which may be on another disk.
+const MOVE_CONTENTS: &str = r#"set -e
+for entry in "$1"/* "$1"/.[!.]*; do
+    if [ -e "$entry" ]; then mv -- "$entry" "$2"/; fi
+done
+sync -f "$2""#;
 
 impl Job<'_> {
     fn restored(&self) -> &Backup {
@@ -105,7 +113,7 @@ impl Job<'_> {
         })
     }
 
-    /// The system and the record of the restored cluster: those of the old one, if a host still has them.
+    /// The system and the record of the restored cluster: those of the old one, from its hosts or else from the backup.
     async fn restored_cluster(
         &self,
         name: &str,
@@ -115,10 +123,16 @@ impl Job<'_> {
         let mut node = operator.node(operator.host(name)).clone();
         let former_id = node.id;
         node.id = self.restored().manifest.bound_id().unwrap_or(former_id);
+        let manifest = &self.restored().manifest;
+        let old = site.record.borrow().clone();
+        // The hosts have the latest settings, unless somebody has deployed another cluster there.
+        let uses_hosts = site.is_operated()
+            && (manifest.record.is_none() || descent::is_related(&old, manifest));
         let supply = self.supply(vec![node.clone()], name, seen).await?;
-        let mut record = site.record.borrow().clone();
+
+        let mut record = old.clone();
         record.revision += 1;
-        record.start_anew();
+        record.start_anew(descent::ancestors_after(manifest));
         for entry in &mut record.nodes {
             (entry.is_member, entry.pending) = (false, None);
             // If the host gets another id, its former one must not claim the same name and addresses.
@@ -127,15 +141,26 @@ impl Job<'_> {
                 entry.addresses = None;
             }
         }
-        let supply = if let Some(supply) = supply.filter(|_| !site.is_test) {
+        let supply = if let Some(supply) = supply.filter(|_| uses_hosts) {
             self.check_issuer()?;
             if self.target.is_named {
                 record.system.text.clone_from(&supply.system.source.text);
             }
             supply
         } else {
-            let (supply, new) = self.new_cluster(vec![node.clone()])?;
-            (record.system, record.authority_key) = (new.system, new.authority_key);
+            let predecessor = if uses_hosts {
+                Some(&old)
+            } else {
+                manifest.record.as_deref()
+            };
+            let (supply, new) = self.new_cluster(vec![node.clone()], predecessor)?;
+            record.system = new.system;
+            record.authority_key = new.authority_key;
+            record.protection = new.protection;
+            for entry in &mut record.nodes {
+                entry.parameters.clear();
+                entry.system = None;
+            }
             supply
         };
         record.put(Entry {
@@ -145,15 +170,30 @@ impl Job<'_> {
         Ok((supply, record))
     }
 
-    pub(crate) async fn check_restore(&self, node: &str, seen: &Snapshot) -> anyhow::Result<()> {
-        self.check_supply(
-            &self.restored_cluster(node, seen).await?.0,
-            &[node.to_owned()],
-        )
-        .await
+    /// Fails unless the backup can be restored on a node. Returns the objections that its tools have, if it has them already.
+    pub(crate) async fn check_restore(
+        &self,
+        name: &str,
+        seen: &Snapshot,
+    ) -> anyhow::Result<Vec<String>> {
+        let (supply, _) = self.restored_cluster(name, seen).await?;
+        let system = &supply.system;
+        if supply.donor.is_none() {
+            system.prepare_machine(self.target.cluster.kind, &|step| {
+                self.user.tell(Event::Note(step));
+            })?;
+        }
+        self.check_supply(&supply, &[name.to_owned()]).await?;
+
+        if !has_tools(&supply, name, seen) {
+            return Ok(Vec::new());
+        }
+        self.check_tools(system, &system.nodes[0], &self.restored().manifest.version)
+            .await
     }
 
-    /// Creates a cluster with one node from the backup. The data of the old cluster is set aside.
+    /// Creates a cluster with one node from the backup. The data of the old cluster is set aside, but only after the
+    /// node's host has made a copy of the backup ready for use.
     pub async fn restore(
         &self,
         name: &str,
@@ -165,14 +205,23 @@ impl Job<'_> {
         let (system, deployment) = (&supply.system, self.deployment(&supply)?);
         let operator = Operator::new(self.operator.site, Arc::clone(system))?;
         let (host, node) = (operator.host(name), &system.nodes[0]);
-        let founded = Founded::new(name, others, now);
-        operator.disable(&operator.hosts(&founded.joining)).await?;
-        let mut holders = [&founded.joining[..], &[name.to_owned()]].concat();
-        holders.retain(|holder| now.host(holder).has_data);
-        self.set_data_aside(&holders, effects).await?;
-        deployment.place(node).await?;
         let (session, daemon) = (operator.session(host)?, &deployment.daemons()[name]);
-        record.lineage = self.load(system, now).await?;
+        let founded = Founded::new(name, others, now);
+
+        let restoring = async {
+            let rehearsed = self.rehearse(&supply, &deployment, now).await;
+            rehearsed.context("the backup cannot be restored, and no data was moved")?;
+
+            operator.disable(&operator.hosts(&founded.joining)).await?;
+            let mut holders = [&founded.joining[..], &[name.to_owned()]].concat();
+            holders.retain(|holder| now.host(holder).has_data);
+            self.set_data_aside(&holders, effects).await?;
+
+            deployment.place(node).await?;
+            self.load(system).await
+        };
+        record.lineage = staging::with_folder(session, Box::pin(restoring)).await?;
+
         record.set_programs(node.id, program_digests(session, system, node).await?);
         record.write(session, node.id).await?;
         // The other hosts keep their ids in the new cluster.
@@ -196,30 +245,80 @@ impl Job<'_> {
         operator.start(host, daemon, true).await
     }
 
-    /// Puts the backup into the empty data folder of a system's only node. Returns the new lineage.
-    async fn load(&self, system: &Arc<System>, now: &Snapshot) -> anyhow::Result<Option<String>> {
+    /// Unpacks the backup in the staging folder, and has the programs that will use it accept it.
+    async fn rehearse(
+        &self,
+        supply: &Supply,
+        deployment: &Deployment,
+        now: &Snapshot,
+    ) -> anyhow::Result<()> {
+        let system = &supply.system;
         let node = &system.nodes[0];
         let session = self.operator.control.host(&node.name);
+        let backup = self.restored();
+
+        deployment.provide_programs(node).await?;
+        if !has_tools(supply, &node.name, now) {
+            let objections = self
+                .check_tools(system, node, &backup.manifest.version)
+                .await?;
+            self.authorize(&objections).await?;
+        }
+
         let unpack = async |folder: &str| {
             let call = Call::new(["tar", "-C", folder, "-xzf", "-"]).limit(TIMEOUT);
-            anyhow::Ok(session.pipe_into(call, self.restored().archive()?).await?)
+            anyhow::Ok(session.pipe_into(call, backup.archive()?).await?)
         };
-        if let (Some(commands), Some(_)) =
-            (&system.definition.backup, &self.restored().manifest.system)
-        {
-            let loading = async {
-                unpack(staging::FOLDER).await?;
-                self.run_on_copy(system, node, "restore", &commands.restore)
-                    .await
-            };
-            return staging::with_folder(session, loading).await.map(|()| None);
+        if let Some(commands) = self.commands(system) {
+            unpack(staging::FOLDER).await?;
+            return self
+                .run_on_copy(system, node, "verify", &commands.verify)
+                .await;
         }
-        let installation = Installation::planned(system)?;
-        unpack(&installation.data).await?;
-        self.make_only_voter(system, node, &installation, now)
+
+        let staged = Installation {
+            data: staged_data(),
+            ..Installation::planned(system)?
+        };
+        session
+            .change_file(&staged.data, FileChange::RenewFolder(0o700))
             .await?;
-        Ok(read_lineage(session, &installation.data).await)
+        unpack(&staged.data).await?;
+        self.make_only_voter(system, node, &staged, now)
+            .await
+            .map(drop)
     }
+
+    /// Fills the empty data folder of a system's only node from the staging folder. Returns the new lineage.
+    async fn load(&self, system: &Arc<System>) -> anyhow::Result<Option<String>> {
+        let node = &system.nodes[0];
+        if let Some(commands) = self.commands(system) {
+            self.run_on_copy(system, node, "restore", &commands.restore)
+                .await?;
+            return Ok(None);
+        }
+
+        let session = self.operator.control.host(&node.name);
+        let data = Installation::planned(system)?.data;
+        let moving = Call::script(MOVE_CONTENTS, [&staged_data(), &data]);
+        session.run_with(moving.limit(TIMEOUT)).await?;
+        Ok(read_lineage(session, &data).await)
+    }
+
+    /// The commands of the system file, unless the backup is a data folder of `ordeal-node`.
+    fn commands<'s>(&self, system: &'s System) -> Option<&'s BackupDefinition> {
+        let commands = system.definition.backup.as_ref();
+        commands.filter(|_| self.restored().manifest.system.is_some())
+    }
+}
+
+/// True if a node's host has the programs of the restored cluster before the restore begins.
+fn has_tools(supply: &Supply, node: &str, seen: &Snapshot) -> bool {
+    supply.donor.is_some() && seen.host(node).presence.is_deployed()
+}
+
+fn staged_data() -> String {
+    format!("{}/{}", staging::FOLDER, staging::COPY)
 }
 
 /// Says when and where a backup was taken, and warns unless that is known to be the cluster in the record.
@@ -269,7 +368,7 @@ mod tests {
         );
         record.put(Entry::member(1, "n1", None));
         for lineage in ["a", "b", "c"] {
-            record.start_anew();
+            record.start_anew(Vec::new());
             record.lineage = Some(lineage.into());
         }
         let warning = |lineage| origin(&manifest, Some(lineage), &record)[1..].concat();

@@ -3,6 +3,7 @@
 use anyhow::Context as _;
 use ordeal_agent::requests::files::FileChange;
 use ordeal_control::{Call, Session};
+use ordeal_store::exit::Refused;
 use ordeal_system::{Argument, Node, System};
 
 use super::TIMEOUT;
@@ -14,19 +15,56 @@ pub(super) const FOLDER: &str = "/var/lib/ordeal/staging";
 pub(super) const COPY: &str = "copy";
 
 /// Provides an empty [`FOLDER`] for some work.
-pub(super) async fn with_folder(
+pub(super) async fn with_folder<T>(
     session: &Session,
-    work: impl Future<Output = anyhow::Result<()>>,
-) -> anyhow::Result<()> {
+    work: impl Future<Output = anyhow::Result<T>>,
+) -> anyhow::Result<T> {
     session
         .change_file(FOLDER, FileChange::RenewFolder(0o700))
         .await?;
     let done = work.await;
     let removed = session.change_file(FOLDER, FileChange::RemoveFolder).await;
-    done.and(removed.map_err(Into::into))
+    let done = done?;
+    removed?;
+    Ok(done)
 }
 
 impl Job<'_> {
+    /// Runs `backup.check` for the data of a server with this version. Returns its objections to a restore.
+    pub(super) async fn check_tools(
+        &self,
+        system: &System,
+        node: &Node,
+        version: &str,
+    ) -> anyhow::Result<Vec<String>> {
+        let Some(check) = system
+            .definition
+            .backup
+            .as_ref()
+            .and_then(|backup| backup.check.as_ref())
+        else {
+            return Ok(Vec::new());
+        };
+        let argv = system.backup_command(check, node, &format!("{FOLDER}/{COPY}"));
+        let environment = ["env".into(), format!("ORDEAL_SERVER_VERSION={version}")];
+        let call = Call::new(
+            environment
+                .into_iter()
+                .chain(argv.map_err(anyhow::Error::msg)?),
+        );
+
+        let output = self.operator.control.host(&node.name).attempt(call).await?;
+        anyhow::ensure!(
+            output.code == Some(0),
+            Refused(format!("refused: {}: {}", node.name, output.stderr.trim()))
+        );
+        Ok(output
+            .stdout
+            .lines()
+            .map(|line| format!("{}: {line}", node.name))
+            .collect())
+    }
+
     /// `key` names the command in the system file.
     pub(super) async fn run_on_copy(
         &self,

@@ -28,7 +28,13 @@ pub(crate) async fn format(
     let program = Installation::of(system, daemon)?.program;
     let words = daemon.argv.iter().skip_while(|word| **word != program);
     let words = words.map(String::as_str).filter(|word| *word != "--join");
-    let call = Call::new(words.chain(["--format", "--lineage", lineage]));
+    // Formatting opens no port, but checks the flags for one.
+    let environment = ["env", "ORDEAL_NODE_INSECURE_CLIENTS=true"].into_iter();
+    let call = Call::new(
+        environment
+            .chain(words)
+            .chain(["--format", "--lineage", lineage]),
+    );
     let output = session.attempt(call).await?;
     match output.code {
         Some(0) => Ok(true),
@@ -95,7 +101,7 @@ impl Job<'_> {
             .map(member)
             .collect::<anyhow::Result<_>>()?;
         site.edit_cluster(|record| {
-            record.start_anew();
+            record.start_anew(Vec::new());
             record.lineage = Some(record.cluster.clone());
         });
         let lineage = site.record.borrow().cluster.clone();

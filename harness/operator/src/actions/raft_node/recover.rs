@@ -11,6 +11,7 @@ use crate::job::{Effects, Event, Founded, Job};
 use crate::plan::{Snapshot, command_line};
 use crate::raft_node::survivors::{Disk, Survivors};
 use crate::raft_node::{Installation, RaftNode, UNKNOWN_FLAG};
+use crate::record::{Ancestor, Fork};
 
 /// How long `ordeal-node` may take to read or change a data folder.
 pub(crate) const DISK_TIMEOUT: Duration = Duration::from_secs(300);
@@ -51,7 +52,8 @@ impl Job<'_> {
             .make_only_voter(&operator.system, operator.node(host), &installation, now)
             .await?;
         let own = now.disks.iter().filter_map(|disks| disks.disk(name));
-        for (group, index) in own.flat_map(Disk::last_indexes) {
+        let last_indexes: Vec<(u64, u64)> = own.flat_map(Disk::last_indexes).collect();
+        for (group, index) in &last_indexes {
             let end = format!("group {group}: the log of this node ends at index {index}");
             self.user.tell(Event::Note(&end));
         }
@@ -62,7 +64,12 @@ impl Job<'_> {
         }
         let lineage = read_lineage(operator.session(host)?, &installation.data).await;
         site.edit_cluster(|record| {
-            record.start_anew();
+            let mut ancestors = record.ancestors.clone();
+            ancestors.extend(record.lineage.clone().map(|lineage| Ancestor {
+                lineage,
+                until: Fork::Log { last_indexes },
+            }));
+            record.start_anew(ancestors);
             record.lineage = lineage;
         });
         operator.start(host, &daemon, true).await?;

@@ -8,6 +8,7 @@ use crate::daemons::Verb;
 use crate::health::Health;
 use crate::health::HealthState::{Critical, Degraded, Healthy};
 use crate::identity::clusters::Origin;
+use crate::plan::{FaultImpact, objections_to_fault};
 
 fn names<T: FromIterator<String>>(text: &str) -> T {
     text.split_whitespace().map(str::to_owned).collect()
@@ -395,30 +396,50 @@ fn without_members_stopping_a_majority_warns() {
     let mut seen = cluster(|_| ());
     seen.system.has_members = false;
     seen.members = None;
-    let warnings = |nodes| {
+    let objections = |nodes| {
         plan(&seen, &Wish::Control(Verb::Stop, names(nodes)))
             .unwrap()
-            .warnings
+            .objections()
             .concat()
     };
-    assert_eq!(warnings("n1"), "");
-    assert!(warnings("n1 n2").contains("only 1 of 3 nodes keep running"));
+    assert_eq!(objections("n1"), "");
+    assert!(objections("n1 n2").contains("only 1 of 3 nodes would keep running"));
 }
 
 #[test]
-fn deleting_the_last_redundancy_is_noticed() {
-    let last_copy = |nodes, retire| {
+fn retiring_down_to_fewer_copies_needs_force() {
+    let objections = |nodes, retire| {
         let wish = Wish::Voters {
             nodes: names(nodes),
             retire,
         };
-        plan(&cluster(|_| ()), &wish).unwrap().last_copy().cloned()
+        plan(&cluster(|_| ()), &wish).unwrap().objections().concat()
     };
-    assert_eq!(last_copy("n2", true), Some("n2".into()));
-    assert_eq!(
-        [last_copy("n2", false), last_copy("n1 n2", true)],
-        [None, None]
-    );
+    assert!(objections("n2", true).contains("leaves 1 of 3 copies"));
+    assert!(objections("n1 n2", true).contains("leaves 2 of 3 copies"));
+    assert_eq!(objections("n2", false), "");
+}
+
+#[test]
+fn a_fault_needs_force_if_it_can_lose_the_quorum_or_data() {
+    let objections = |down, cut: &[(&str, &str)], destroys_data| {
+        let impact = FaultImpact {
+            down: names(down),
+            cut_links: cut
+                .iter()
+                .map(|&(from, to)| (from.into(), to.into()))
+                .collect(),
+            destroys_data,
+        };
+        objections_to_fault(&cluster(|_| ()), &impact).concat()
+    };
+    assert_eq!(objections("n1", &[], false), "");
+    assert!(objections("n1 n2", &[], false).contains("the quorum would be lost"));
+    assert!(objections("n1", &[], true).contains("can destroy data on n1"));
+
+    let all_links = [("n1", "n2"), ("n1", "n3"), ("n2", "n3")];
+    assert_eq!(objections("", &all_links[..2], false), "");
+    assert!(objections("", &all_links, false).contains("the quorum would be lost"));
 }
 
 #[test]

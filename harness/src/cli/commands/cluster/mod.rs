@@ -1,5 +1,6 @@
 //! `ordeal cluster`: shows a cluster, and deploys, starts, stops, upgrades and wipes its nodes.
 
+mod access;
 mod logs;
 mod status;
 
@@ -7,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use ordeal_control::cluster::Kind;
 use ordeal_control::lock::Use;
 use ordeal_control::signals::until_interrupted;
 use ordeal_operator::apply::Outcome;
@@ -108,7 +110,28 @@ enum Action {
         /// Set a parameter of the system. Nodes that join get those of the cluster
         #[arg(long, value_name = "NAME=VALUE", value_parser = parameter, conflicts_with = "join")]
         set: Vec<(String, String)>,
+        /// Let anybody who can reach the hosts use the cluster. Outside a lab, a system file without `tls` needs this,
+        /// except that of raft-node, which otherwise gets TLS and an admin token
+        #[arg(long, conflicts_with = "join")]
+        insecure: bool,
     },
+    /// Write a certificate for an application into a folder
+    #[command(
+        after_help = "Examples:\n  ordeal cluster credentials shop\n  ordeal cluster credentials tools --admin"
+    )]
+    Credentials {
+        /// The folder for authority.pem, client.pem and client.key
+        folder: PathBuf,
+        /// Also write the admin token, which backups and changes of members need
+        #[arg(long)]
+        admin: bool,
+    },
+    /// Give an open cluster TLS and an admin token, one node at a time. Applications then need `credentials`
+    #[command(after_help = "Examples:\n  ordeal cluster secure")]
+    Secure,
+    /// Give the members new certificates, and restart them, one at a time
+    #[command(after_help = "Examples:\n  ordeal cluster renew")]
+    Renew,
     /// Start nodes that were deployed before
     #[command(after_help = "Examples:\n  ordeal cluster start n2")]
     Start(Nodes),
@@ -163,7 +186,7 @@ enum Action {
     Wipe(Nodes),
     /// Copy all committed data into a file, while the cluster serves
     #[command(after_help = "Examples:\n  ordeal cluster backup friday.tgz\n  \
-        ordeal cluster backup nightly.tgz --force    replace the file, once the new copy is verified\n  \
+        ordeal cluster backup nightly.tgz --force    replace the file, and keep it as nightly.tgz.previous\n  \
         ordeal cluster backup friday.tgz --verify")]
     Backup {
         /// The file to write
@@ -182,8 +205,11 @@ enum Action {
         /// The nodes of the new cluster. One is restored: the backup's, if it still exists [default: all
         /// hosts on which the system was started]
         nodes: Vec<String>,
+        /// Let anybody who can reach the hosts use the cluster, if the hosts no longer have the old one
+        #[arg(long)]
+        insecure: bool,
     },
-    /// Put back the cluster that a test run has set aside, in place of the run's data
+    /// Put back the cluster that a test run of release 0.4 or earlier has set aside, in place of the run's data
     #[command(after_help = "Examples:\n  ordeal cluster bring-back --on hosts.yaml")]
     BringBack,
     /// Continue with one survivor after a majority is lost for good (raft-node only)
@@ -208,6 +234,7 @@ impl Action {
             | Self::Watch { .. }
             | Self::Logs { .. }
             | Self::Record { .. }
+            | Self::Credentials { .. }
             | Self::History { .. } => None,
             Self::Deploy { join: false, .. } | Self::Restore { .. } => Some(Use::Exclusive),
             Self::Start(_) | Self::Stop(_) | Self::Kill(_) | Self::Pause(_) | Self::Resume(_) => {
@@ -239,7 +266,15 @@ impl ClusterCommand {
         let (mut target, mut backup) = (self.system.find(context)?, None);
         let log = |step: &str| ordeal_control::stderr::note(step);
         match &self.action {
-            Action::Deploy { join, set, .. } if !join || target.is_named => {
+            Action::Secure => target.closes = true,
+            Action::Backup { .. } => target.waits = true,
+            Action::Deploy {
+                join,
+                set,
+                insecure,
+                ..
+            } if !join || target.is_named => {
+                target.is_insecure = *insecure;
                 target.is_named = true;
                 if !join && target.choice == ClusterChoice::Only {
                     target.choice = ClusterChoice::Any;
@@ -253,9 +288,11 @@ impl ClusterCommand {
             Action::Upgrade { binary, .. } if !binary.is_file() => {
                 return Err(UsageError(format!("{} does not exist", binary.display())).into());
             }
-            Action::Restore { file, .. } => {
-                let is_other_system = backup.insert(backup::read(file)?).manifest.system.is_some();
-                if is_other_system && target.is_named {
+            Action::Restore { file, insecure, .. } => {
+                target.is_insecure = *insecure;
+                target.adopt(backup.insert(backup::read(file)?))?;
+                // Other hosts only need this if they have lost the programs.
+                if target.chooses_system() && target.cluster.kind == Kind::Lab {
                     target.local()?.prepare_machine(target.cluster.kind, &log)?;
                 }
             }
@@ -338,6 +375,12 @@ impl ClusterCommand {
                     .map(shown);
             }
             Action::Record { file } => return show_record(context, operator, *file).map(shown),
+            Action::Credentials { folder, admin } => {
+                return access::credentials(context, job, folder, *admin)
+                    .await
+                    .map(shown);
+            }
+            Action::Secure | Action::Renew => Wish::Credentials,
             Action::ReplaceSecret => Wish::ReplaceSecret,
             Action::Deploy { nodes, join, .. } => Wish::Deploy {
                 nodes: job.names(nodes)?,
@@ -355,7 +398,7 @@ impl ClusterCommand {
                 file: file.clone(),
                 node: job.names(node.as_slice())?.pop(),
             },
-            Action::Restore { file, nodes } => job.wish_to_restore(file, nodes)?,
+            Action::Restore { file, nodes, .. } => job.wish_to_restore(file, nodes)?,
             Action::Recover { node } => Wish::Recover(job.name(node)?),
             Action::Start(nodes) => control(Verb::Start, nodes)?,
             Action::Stop(nodes) => control(Verb::Stop, nodes)?,
@@ -387,6 +430,8 @@ fn report(context: &Context, job: Job<'_>, wish: &Wish, effects: &Effects) -> an
             let mut text = format!("{system} is deployed on {}", nodes.join(", "));
             if *join {
                 text = format!("{text}; now run:\n  {}", effects.next_commands.join("\n  "));
+            } else if effects.issues_certificates {
+                text = format!("{text}\n{}", access::ADVICE);
             }
             let mut result = json!({"system": system, "nodes": nodes, "digests": effects.digests});
             if !set_aside.is_empty() {
@@ -423,6 +468,10 @@ fn report(context: &Context, job: Job<'_>, wish: &Wish, effects: &Effects) -> an
                 text,
             )
         }
+        (Wish::Credentials, ..) if job.target.closes => context.print(
+            &effects.daemons,
+            format!("the cluster is closed\n{}", access::ADVICE),
+        ),
         (Wish::ReplaceSecret, ..) => {
             let text = format!("the secret was replaced on {}", nodes.join(", "));
             context.print(&json!({"nodes": nodes}), text)
@@ -474,9 +523,10 @@ fn show_record(context: &Context, operator: &Operator<'_>, file: bool) -> anyhow
         ]);
     }
     let text = format!(
-        "{} from {}\n\n{table}",
+        "{} from {}\nprotection: {}\n\n{table}",
         record.system,
-        record.file.display()
+        record.file.display(),
+        record.protection
     );
     context.print(&record, text)
 }

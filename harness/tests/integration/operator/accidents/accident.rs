@@ -111,7 +111,7 @@ impl Accident {
                 cluster.lists_outsider = true;
             }
             Self::HostOfAnotherCluster => {
-                let deploy = format!("cluster deploy --system {}", cluster.system());
+                let deploy = format!("cluster deploy --insecure --system {}", cluster.system());
                 cluster.ordeal_on(&[OUTSIDER], &deploy).exits(0);
                 let mixed = cluster
                     .ordeal_on(&[victim, OUTSIDER], "cluster stop")

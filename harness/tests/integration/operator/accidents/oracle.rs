@@ -70,7 +70,7 @@ impl Cluster {
             saved: None,
             editions: 0,
         };
-        let mut deploy = format!("cluster deploy n1 --system {}", cluster.system());
+        let mut deploy = format!("cluster deploy n1 --insecure --system {}", cluster.system());
         if api == Api::RaftNode {
             for host in 1..=HOSTS {
                 cluster.sh(

@@ -103,7 +103,13 @@ fn nodes_of_an_earlier_cluster_do_not_join_the_one_under_test() {
     let Some(lab) = Lab::up("earlier", 5) else {
         return;
     };
+    // The hosts end up as after a run that was killed: its daemons still run.
     lab.ordeal("cluster deploy").exits(0);
+    for node in ["n1", "n2", "n3", "n4", "n5"] {
+        let as_test =
+            "cd /var/lib/ordeal/clusters; rm raft-node.json; echo /var/lib/ordeal/data >tested";
+        lab.exec(node, &["sh", "-c", as_test]).exits(0);
+    }
     assert!(lab.exec_ok("n5", &["pgrep", "ordeal-node"]));
     let text = "\
 name: part

@@ -1,0 +1,43 @@
+//! `ordeal cluster credentials`: hands an application the files with which it calls a cluster.
+
+use std::path::Path;
+
+use anyhow::ensure;
+use ordeal_operator::job::Job;
+
+use crate::cli::{Context, UsageError};
+
+pub(super) const ADVICE: &str =
+    "clients need a certificate; `ordeal cluster credentials FOLDER` writes one for an application";
+
+pub(super) async fn credentials(
+    context: &Context,
+    job: Job<'_>,
+    folder: &Path,
+    admin: bool,
+) -> anyhow::Result<()> {
+    ensure!(
+        !job.dry_run,
+        UsageError("`credentials` changes no cluster, so it has no --dry-run".into())
+    );
+    let credentials = job.operator.write_credentials(folder, admin).await?;
+
+    let mut lines = vec![format!(
+        "{} has a certificate that expires at {}",
+        folder.display(),
+        credentials.expires
+    )];
+    if let Some(file) = &credentials.admin_token {
+        lines.push(format!(
+            "{} has the token for the header `authorization: Bearer TOKEN`",
+            file.display()
+        ));
+    }
+    if let Some(curl) = &credentials.curl {
+        lines.push(format!(
+            "the members are at {}; try:\n  {curl}",
+            credentials.addresses.join(", ")
+        ));
+    }
+    context.print(&credentials, lines.join("\n"))
+}
