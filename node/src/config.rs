@@ -19,6 +19,10 @@ pub(crate) const SEGMENT_BYTES_MIN: u64 = 16 << 10;
 
 /// Flags of `ordeal-node serve`.
 #[derive(Args, Clone, Debug)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each is a switch of the command line"
+)]
 pub(crate) struct Config {
     /// ID of this node: a positive number that no other node has ever used
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
@@ -35,18 +39,23 @@ pub(crate) struct Config {
     /// Cluster name; peers with another cluster name are rejected
     #[arg(long, value_name = "NAME", default_value = "ordeal")]
     pub(crate) cluster: String,
-    /// Member of the initial configuration; repeat for each. Optional with --join, where it names a
-    /// peer to contact. Ignored if the data directory already has a configuration
+    /// Member of the initial configuration; repeat for each. Without --format or --found it is
+    /// optional, and names a peer to contact. Ignored if the data directory has a configuration
     #[arg(long = "member", value_name = "ID=PEER_ADDR,HTTP_ADDR")]
     pub(crate) members: Vec<Member>,
-    /// Never create a cluster: with an empty data directory, wait for the members of a running one
+    /// Never create a cluster: with an empty data directory, wait for the members of a running one.
+    /// This is the default, and overrides --found
     #[arg(long)]
     pub(crate) join: bool,
+    /// Create a cluster of the --member nodes whenever the data directory is empty. Only for tests:
+    /// nodes that have lost their disks can found a second cluster. Use --format in a service
+    #[arg(long, env = "ORDEAL_NODE_FOUND")]
+    pub(crate) found: bool,
     /// Write the first entry of a new cluster into an empty data directory, and exit. Do this once
-    /// on each founder, and from then on always start it with --join
+    /// on each founder, and from then on start it without this flag
     #[arg(long, requires_all = ["lineage", "members"], conflicts_with = "join")]
     pub(crate) format: bool,
-    /// Identity of the cluster to create with --format, or of the only one to --join: 16 random
+    /// Identity of the cluster to create with --format, or else of the only one to join: 16 random
     /// hexadecimal digits. Ignored once the node has data
     #[arg(long, value_name = "HEX", env = "ORDEAL_NODE_LINEAGE")]
     pub(crate) lineage: Option<Lineage>,
@@ -156,6 +165,14 @@ pub(crate) struct Security {
     /// neither a secret nor a certificate
     #[arg(long)]
     pub(crate) insecure_peers: bool,
+    /// Accept every client that can reach --http, although it is not a loopback address and there
+    /// is no certificate
+    #[arg(long, env = "ORDEAL_NODE_INSECURE_CLIENTS")]
+    pub(crate) insecure_clients: bool,
+    /// Use the certificates only for clients; the secret alone protects the peers. All nodes must
+    /// agree on whether peers use TLS, so this lets a running cluster get certificates node by node
+    #[arg(long, requires = "secret_file")]
+    pub(crate) no_peer_tls: bool,
     /// Certificate chain (PEM) to present to clients and peers
     #[arg(long, value_name = "FILE", requires = "tls_key")]
     pub(crate) tls_cert: Option<PathBuf>,
@@ -320,7 +337,7 @@ impl Config {
         if let Some(member) = self.members.iter().find(|member| !ids.insert(member.id)) {
             bail!("--member {} is given twice", member.id);
         }
-        if !self.join && !ids.is_empty() && !ids.contains(&self.id) {
+        if self.is_founder() && !ids.contains(&self.id) {
             bail!(
                 "no --member for this node's own ID {}; add it, or use --join",
                 self.id
@@ -328,8 +345,8 @@ impl Config {
         }
         if self.lineage.is_some() && self.is_founder() && !self.format {
             bail!(
-                "--lineage needs --format or --join: otherwise an empty disk would found a second \
-                 cluster with the same identity"
+                "--lineage cannot be used with --found: an empty disk would found a second cluster \
+                 with the same identity; use --format once instead"
             );
         }
         let security = &self.security;
@@ -340,6 +357,14 @@ impl Config {
                  --secret-file with a secret that all nodes share, or certificates (--tls-cert), or \
                  --insecure-peers on a network that you trust",
                 self.peer
+            );
+        }
+        let accepts_any_client = security.tls_cert.is_none();
+        if accepts_any_client && !security.insecure_clients && !self.http.ip().is_loopback() {
+            bail!(
+                "--http {} is open to other hosts, and nothing authenticates the clients; add \
+                 certificates (--tls-cert), or --insecure-clients on a network that you trust",
+                self.http
             );
         }
         if self.limits.queue_max == 0 || self.limits.connections_max == 0 {
@@ -357,7 +382,7 @@ impl Config {
 
     /// True if the node bootstraps a cluster when its data directory is new.
     pub(crate) fn is_founder(&self) -> bool {
-        !self.join && !self.members.is_empty()
+        (self.found || self.format) && !self.join && !self.members.is_empty()
     }
 
     /// The `--member` flags by node ID.
@@ -410,15 +435,30 @@ mod tests {
         config: Config,
     }
 
-    fn check(flags: &str) -> Result<(), String> {
+    fn parse(flags: &str) -> Result<Config, String> {
         let line = ["x", "--id", "1", "--data", "d"]
             .into_iter()
             .chain(flags.split_whitespace());
-        Line::try_parse_from(line)
-            .map_err(|error| error.to_string())?
-            .config
-            .validate()
-            .map_err(|error| error.to_string())
+        let line = Line::try_parse_from(line).map_err(|error| error.to_string())?;
+        Ok(line.config)
+    }
+
+    fn check(flags: &str) -> Result<(), String> {
+        parse(flags)?.validate().map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_node_founds_a_cluster_only_on_request() {
+        for (flags, is_founder) in [
+            ("", false),
+            ("--join", false),
+            ("--found", true),
+            ("--found --join", false),
+            ("--format --lineage 00c0ffee00c0ffee", true),
+        ] {
+            let config = parse(&format!("--member 1=a:1,a:2 {flags}")).unwrap();
+            assert_eq!(config.is_founder(), is_founder, "{flags}");
+        }
     }
 
     #[test]
@@ -428,8 +468,23 @@ mod tests {
         assert_eq!(check("--join --member 2=b:1,b:2"), Ok(()));
         assert_eq!(check("--peer 10.0.0.1:9080 --secret-file s"), Ok(()));
         assert_eq!(check("--peer 10.0.0.1:9080 --insecure-peers"), Ok(()));
+        assert_eq!(check("--http 10.0.0.1:8080 --insecure-clients"), Ok(()));
+        assert_eq!(
+            check("--http 10.0.0.1:8080 --tls-cert c --tls-key k"),
+            Ok(())
+        );
         for (flags, reason) in [
-            ("--member 2=b:1,b:2", "no --member for this node's own ID 1"),
+            ("--http 10.0.0.1:8080", "nothing authenticates the clients"),
+            ("--http 0.0.0.0:8080 --secret-file s", "--insecure-clients"),
+            ("--no-peer-tls --tls-cert c --tls-key k", "--secret-file"),
+            (
+                "--found --member 1=a:1,a:2 --lineage 00c0ffee00c0ffee",
+                "use --format once",
+            ),
+            (
+                "--found --member 2=b:1,b:2",
+                "no --member for this node's own ID 1",
+            ),
             ("--member 1=a:1,a:2 --member 1=b:1,b:2", "1 is given twice"),
             ("--member 1=a:1", "expected ID=PEER_ADDR,HTTP_ADDR"),
             ("--member 0=a:1,a:2", "expected ID=PEER_ADDR,HTTP_ADDR"),

@@ -93,6 +93,7 @@ impl Cluster {
             .stdout(Stdio::null())
             .stderr(log)
             .env("RUST_LOG", "warn")
+            .env("ORDEAL_NODE_FOUND", "true")
             .spawn()
             .with_context(|| format!("cannot start {}", program.display()))?;
         self.nodes[id - 1].child = Some(child);

@@ -1,4 +1,4 @@
-//! The two ways to found a cluster: once with `--format`, or whenever a node without `--join` finds
+//! The two ways to found a cluster: once with `--format`, or whenever a node with `--found` finds
 //! its data directory empty.
 
 use std::sync::mpsc;
@@ -22,7 +22,7 @@ pub(crate) fn format(config: &Config) -> anyhow::Result<()> {
     if storage.is_rebuilding || !storage.restored.values().all(Restored::is_fresh) {
         storage.wal.close();
         anyhow::bail!(
-            "cannot format {}: it has the data of a cluster; start the node with --join instead",
+            "cannot format {}: it has the data of a cluster; start the node without --format",
             config.data.display()
         );
     }
@@ -80,7 +80,7 @@ pub(super) fn found(parts: &mut EngineParts) -> anyhow::Result<Configuration> {
 
 /// The configuration that a new cluster starts with; empty if the node joins an existing one.
 pub(super) fn initial_configuration(config: &Config) -> Configuration {
-    if config.join {
+    if !config.is_founder() {
         return Configuration::default();
     }
     let members = config.initial_members();

@@ -74,7 +74,7 @@ impl Server {
             joins_only: config.lineage,
             secrets,
             priority: config.priority,
-            tls: tls.as_ref().map(|tls| tls.peers.clone()),
+            tls: tls.as_ref().and_then(|tls| tls.peers.clone()),
             queue_len_max: TransportOptions::QUEUE_LEN_MAX,
         };
         let transport = Arc::new(Transport::start(options, peer_listener, Arc::new(inbox)));
@@ -240,6 +240,13 @@ async fn run_engine(
         let rafts = restore::start_groups(&config, &configuration, restored)?;
         let mut engine = Engine::new(parts, rafts);
         if is_new {
+            if !config.join {
+                tracing::warn!(
+                    "the data directory is empty, so this node waits for the members of a running \
+                     cluster; to found a new cluster, stop it, and run each founder once with \
+                     --format and --lineage"
+                );
+            }
             match engine.stand_by(is_wiped()).await {
                 None => return Ok(()),
                 Some(true) => engine.replace_groups(restore::start_wiped(&config, &wal).await?),

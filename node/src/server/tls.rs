@@ -1,6 +1,7 @@
 //! TLS for clients and peers.
 //!
-//! A node presents the same certificate to both, and requires a certificate from both.
+//! A node presents the same certificate to both, and requires a certificate from both. With
+//! `--no-peer-tls`, this only applies to clients.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use crate::transport::PeerTls;
 
 pub(crate) struct Tls {
     pub(crate) clients: TlsAcceptor,
-    pub(crate) peers: PeerTls,
+    pub(crate) peers: Option<PeerTls>,
 }
 
 /// Loads the certificates; `None` if the node runs without TLS.
@@ -68,7 +69,7 @@ pub(crate) fn load(config: &Config) -> anyhow::Result<Option<Tls>> {
     clients.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Ok(Some(Tls {
         clients: TlsAcceptor::from(Arc::new(clients)),
-        peers,
+        peers: (!config.security.no_peer_tls).then_some(peers),
     }))
 }
 

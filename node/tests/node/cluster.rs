@@ -29,6 +29,8 @@ pub(crate) struct Node {
 pub(crate) struct Cluster {
     /// A command that nodes are started through. `$DATA` is the node's data directory.
     pub(crate) wrapper: Vec<String>,
+    /// True if nodes without `--join` found a cluster when their data directories are empty.
+    pub(crate) founds: bool,
     pub(crate) nodes: Vec<Node>,
     /// Flags of all nodes.
     flags: Vec<String>,
@@ -76,6 +78,7 @@ impl Cluster {
             nodes: Vec::new(),
             flags: Vec::new(),
             wrapper: Vec::new(),
+            founds: true,
             client: reqwest::Client::builder().timeout(TIMEOUT).build().unwrap(),
             dir: TempDir::new().unwrap(),
         };
@@ -159,6 +162,7 @@ impl Cluster {
         command
             .args(words)
             .env("DATA", &node.data)
+            .env("ORDEAL_NODE_FOUND", self.founds.to_string())
             .args(["serve", "--id", &id.to_string()])
             .args(["--http", &node.http, "--peer", &node.listen_address])
             .arg("--data")

@@ -79,6 +79,30 @@ async fn emptied_founders_that_start_over_never_merge_with_the_survivor() {
 }
 
 #[tokio::test]
+async fn emptied_founders_wait_for_the_survivor_by_default() {
+    let mut cluster = Cluster::new(3, &[]);
+    cluster.founds = false;
+    for id in 1..=3 {
+        cluster.start_node_with(id, &["--format", "--lineage", CHOSEN]);
+        assert!(cluster.wait_for_exit(id).await.success());
+        cluster.start_node(id);
+    }
+    cluster.put(1, "k", "old").await;
+    cluster.kill(1);
+    (2..=3).for_each(|id| empty(&mut cluster, id));
+
+    (2..=3).for_each(|id| cluster.start_node(id));
+    cluster.wait_for_voters(2, &[]).await;
+    let answer = cluster.put_once(2, "k", json!("new")).await;
+    assert_fails(&answer, 503, "unavailable");
+    assert_eq!(cluster.log(2).matches("to found a new cluster").count(), 1);
+
+    assert!(cluster.run_offline("recover", 1, &["--yes"]).0);
+    cluster.start_node(1);
+    assert_eq!(cluster.get(1, "k").await, Some(json!("old")));
+}
+
+#[tokio::test]
 async fn a_formatted_founder_returns_without_a_vote_to_members_that_it_never_knew() {
     let mut cluster = Cluster::new(1, &["--groups=2", "--no-rebalance"]);
     for is_first in [true, false] {

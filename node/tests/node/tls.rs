@@ -1,5 +1,8 @@
 //! TLS for clients and peers, with certificates on both sides.
 
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
 use std::sync::Arc;
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
@@ -49,6 +52,22 @@ impl Certificates {
             config.with_no_client_auth()
         }
     }
+
+    /// Stores the files in `dir`, for the nodes that are started from now on.
+    fn give_to(&self, cluster: &mut Cluster, dir: &Path) {
+        let cert = write_private(dir, "cert.pem", &self.certificate.pem());
+        let key = write_private(dir, "key.pem", &self.key.serialize_pem());
+        let ca = write_private(dir, "ca.pem", &self.authority.as_ref().pem());
+        cluster.add_flags(&["--tls-cert", &cert, "--tls-key", &key, "--tls-ca", &ca]);
+    }
+}
+
+/// Writes a file that only its owner can read, and returns its path.
+fn write_private(dir: &Path, name: &str, text: &str) -> String {
+    let path = dir.join(name);
+    std::fs::write(&path, text).unwrap();
+    std::fs::set_permissions(&path, Permissions::from_mode(0o600)).unwrap();
+    path.to_str().unwrap().to_owned()
 }
 
 /// Sends a request over TLS. Returns `None` if the server closes the connection.
@@ -68,18 +87,8 @@ async fn send(address: &str, client: &ClientConfig, request: &str) -> Option<Str
 async fn a_cluster_with_tls_rejects_clients_without_a_valid_certificate() {
     let certificates = Certificates::new();
     let dir = tempfile::TempDir::new().unwrap();
-    let file = |name: &str, text: String| {
-        let path = dir.path().join(name);
-        std::fs::write(&path, text).unwrap();
-        path.to_str().unwrap().to_owned()
-    };
-    let cert = file("cert.pem", certificates.certificate.pem());
-    let key = file("key.pem", certificates.key.serialize_pem());
-    let ca = file("ca.pem", certificates.authority.as_ref().pem());
-    let mut cluster = Cluster::new(
-        3,
-        &["--tls-cert", &cert, "--tls-key", &key, "--tls-ca", &ca],
-    );
+    let mut cluster = Cluster::new(3, &[]);
+    certificates.give_to(&mut cluster, dir.path());
     (1..=3).for_each(|id| cluster.start_node(id));
     let valid = certificates.client(true);
     for id in 1..=3 {
@@ -121,4 +130,27 @@ async fn a_cluster_with_tls_rejects_clients_without_a_valid_certificate() {
             String::from_utf8_lossy(&answer)
         );
     }
+}
+
+#[tokio::test]
+async fn a_node_with_certificates_only_for_clients_works_with_peers_that_have_none() {
+    let certificates = Certificates::new();
+    let dir = tempfile::TempDir::new().unwrap();
+    let secret = write_private(dir.path(), "secret", &"s".repeat(44));
+    let mut cluster = Cluster::start(2, &["--secret-file", &secret]).await;
+    cluster.stop(2).await;
+    certificates.give_to(&mut cluster, dir.path());
+    cluster.start_node_with(2, &["--no-peer-tls"]);
+
+    // The quorum needs both nodes.
+    cluster.put(1, "k", "shared").await;
+    let address = &cluster.node(2).http;
+    eventually("node 2 serves the value", async || {
+        let answer = send(address, &certificates.client(true), "GET /kv/k").await?;
+        answer.contains("shared").then_some(())
+    })
+    .await;
+    assert_eq!(cluster.try_send(2, "GET", "/kv/k", None, &[]).await, None);
+    let anonymous = certificates.client(false);
+    assert_eq!(send(address, &anonymous, "GET /kv/k").await, None);
 }

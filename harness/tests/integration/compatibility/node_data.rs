@@ -40,6 +40,7 @@ impl Server {
             let (mut node, peer) = (Command::new(program), free_address());
             node.args(["serve", "--id", "1", "--http", http, "--peer", &peer]);
             node.args(["--member", &format!("1={peer},{http}"), "--data", "data"]);
+            node.env("ORDEAL_NODE_FOUND", "true");
             node.args(flags).current_dir(folder.path());
             node
         })
