@@ -43,6 +43,8 @@ pub(crate) enum Bug {
     CandidateIgnoresVotes,
     /// A leader waits for ever for a snapshot that it has failed to send. After tikv/tikv 16435.
     SnapshotFailureUnreported,
+    /// The numbers in a JSON value are rounded to 64 bits when it is put.
+    NumbersRounded,
 }
 
 #[cfg(feature = "bugs")]
@@ -67,6 +69,7 @@ const ALL: &[(Bug, &str)] = &[
         Bug::SnapshotFailureUnreported,
         "snapshot-failure-unreported",
     ),
+    (Bug::NumbersRounded, "numbers-rounded"),
 ];
 
 /// The enabled bugs.

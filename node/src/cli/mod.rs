@@ -166,6 +166,9 @@ async fn stop_signal() -> anyhow::Result<()> {
     use tokio::signal::unix::{SignalKind, signal};
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
+    // From here on, SIGHUP is ignored. When a host shuts down, a login session gets it right after
+    // SIGTERM, and it would kill a leader before it has handed over.
+    let _hangup = signal(SignalKind::hangup())?;
     tokio::select! {
         _ = terminate.recv() => {}
         _ = interrupt.recv() => {}

@@ -1,7 +1,11 @@
 //! Errors as clients see them: an HTTP status, a code, and whether the failure is definite.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use hyper::StatusCode;
+use serde::Serialize;
+use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value as Json, json};
 
 use super::{Response, json_response};
@@ -19,8 +23,8 @@ pub(crate) struct Error {
     pub(crate) message: String,
     /// True if the operation did not take effect and never will.
     pub(crate) definite: bool,
-    /// Additional fields of the error object.
-    pub(crate) details: Vec<(&'static str, Json)>,
+    /// Additional fields of the error object. They are text, so that numbers keep their digits.
+    details: BTreeMap<&'static str, Box<RawValue>>,
     /// The node to ask instead. The response includes its address.
     leader: Option<raft::NodeId>,
 }
@@ -33,7 +37,7 @@ impl Error {
             code,
             message: message.into(),
             definite: true,
-            details: Vec::new(),
+            details: BTreeMap::new(),
             leader: None,
         }
     }
@@ -54,8 +58,9 @@ impl Error {
         Error::bad_request("ordeal-sequence was already used for another request; use a new number")
     }
 
-    pub(crate) fn with(mut self, name: &'static str, value: impl Into<Json>) -> Error {
-        self.details.push((name, value.into()));
+    pub(crate) fn with(mut self, name: &'static str, value: impl Serialize) -> Error {
+        let text = to_raw_value(&value).expect("a detail has a JSON form");
+        self.details.insert(name, text);
         self
     }
 
@@ -149,19 +154,30 @@ impl Error {
         error.with("index", index)
     }
 
-    pub(crate) fn into_response(self, addresses: &AddressBook) -> Response {
-        let mut error =
-            json!({"code": self.code, "message": self.message, "definite": self.definite});
-        for (name, value) in self.details {
-            error[name] = value;
-        }
+    pub(crate) fn into_response(mut self, addresses: &AddressBook) -> Response {
         if let Some(id) = self.leader {
-            error["leader"] = json!({"id": id, "http": addresses.http_of(id)});
+            self = self.with("leader", json!({"id": id, "http": addresses.http_of(id)}));
         }
-        let mut response = json_response(json!({ "error": error }).to_string());
+        let error = ErrorObject {
+            code: self.code,
+            definite: self.definite,
+            message: self.message,
+            details: self.details,
+        };
+        let error = serde_json::to_string(&error).expect("an error has a JSON form");
+        let mut response = json_response(format!("{{\"error\":{error}}}"));
         *response.status_mut() = self.status;
         response
     }
+}
+
+#[derive(Serialize)]
+struct ErrorObject {
+    code: &'static str,
+    definite: bool,
+    message: String,
+    #[serde(flatten)]
+    details: BTreeMap<&'static str, Box<RawValue>>,
 }
 
 impl From<Failure> for Error {
@@ -193,6 +209,6 @@ fn key_text(key: &Bytes) -> String {
 }
 
 /// Bytes that are not UTF-8 become hexadecimal.
-fn to_json(value: &Value) -> Json {
-    serde_json::from_str(&super::json::value(value)).unwrap_or(Json::Null)
+fn to_json(value: &Value) -> Box<RawValue> {
+    RawValue::from_string(super::json::value(value).into_owned()).unwrap_or_default()
 }

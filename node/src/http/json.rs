@@ -1,11 +1,26 @@
-//! JSON responses of the frequent requests, written without an intermediate tree.
+//! JSON values in requests, and the responses to the frequent ones, without an intermediate tree.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
 use bytes::Bytes;
+use serde::{Deserialize, Deserializer, de};
+use serde_json::value::RawValue;
 
 use crate::state_machine::{Answer, Outcome, Record, Value};
+
+/// Deserializes a field of a request as a value whose numbers keep their digits.
+pub(super) fn exact_value<'de, D: Deserializer<'de>>(from: D) -> Result<Value, D::Error> {
+    let text = <&RawValue>::deserialize(from)?;
+    Value::parse_json(text.get().as_bytes()).map_err(de::Error::custom)
+}
+
+/// Like [`exact_value`], for a field that may be missing. `null` is a value.
+pub(super) fn optional_value<'de, D: Deserializer<'de>>(
+    from: D,
+) -> Result<Option<Value>, D::Error> {
+    exact_value(from).map(Some)
+}
 
 /// A value as JSON: JSON values as they are, UTF-8 text as a string, other bytes as `{"hex":"…"}`.
 pub(crate) fn value(value: &Value) -> Cow<'_, str> {

@@ -3,13 +3,14 @@
 use hyper::header::HeaderValue;
 use hyper::{Method, StatusCode};
 use parking_lot::RwLock;
-use serde::{Deserialize, Deserializer};
-use serde_json::Value as Json;
+use serde::Deserialize;
 
 use super::error::Error;
 use super::request::{Request, WriteOptions, key_in_path};
 use super::{AnswerMemory, Api, Response, json, json_response, ok_response};
-use crate::group::GroupId;
+use crate::bugs::Bug;
+use crate::config::ReadMode;
+use crate::group::{Forward, GroupId};
 use crate::state_machine::{
     Answer, Command, Expect, Operation, Outcome, Page, Record, State, Value,
 };
@@ -21,15 +22,11 @@ const PAGE_MAX: usize = 10_000;
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct CasBody {
-    #[serde(default, deserialize_with = "explicit_null")]
-    expect: Option<Json>,
+    #[serde(default, deserialize_with = "json::optional_value")]
+    expect: Option<Value>,
     revision: Option<u64>,
-    value: Json,
-}
-
-/// Distinguishes `"expect": null` from a missing `expect`.
-fn explicit_null<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Json>, D::Error> {
-    Json::deserialize(from).map(Some)
+    #[serde(deserialize_with = "json::exact_value")]
+    value: Value,
 }
 
 impl Api {
@@ -38,11 +35,14 @@ impl Api {
         let options = request.write_options()?;
         let is_json = request.is_json();
         let body = request.into_body();
-        let value = if is_json {
-            Value::parse_json(&body)
-                .map_err(|error| Error::bad_request(format!("the value is not JSON: {error}")))?
-        } else {
+        let not_json = |error| Error::bad_request(format!("the value is not JSON: {error}"));
+        let value = if !is_json {
             Value::Raw(body)
+        } else if self.router.bugs.has(Bug::NumbersRounded) {
+            let rounded: serde_json::Value = serde_json::from_slice(&body).map_err(not_json)?;
+            Value::Json(rounded.to_string().into())
+        } else {
+            Value::parse_json(&body).map_err(not_json)?
         };
         let group = self.router.group_of(&key);
         let operation = Operation::Put { key, value };
@@ -64,16 +64,38 @@ impl Api {
         let key = key_in_path(path)?;
         let options = request.write_options()?;
         let body: CasBody = request.parse()?;
-        let expect = match (body.expect, body.revision) {
-            (Some(Json::Null), None) => Expect::Absent,
-            (Some(value), None) => Expect::Value(Value::json(&value)),
+        let expect = match (body.expect.map(Value::unless_null), body.revision) {
+            (Some(None), None) => Expect::Absent,
+            (Some(Some(value)), None) => {
+                Expect::Value(self.as_stored(&key, value, options.forward).await?)
+            }
             (None, Some(revision)) => Expect::Revision(revision),
             _ => return Err(Error::bad_request("specify either expect or revision")),
         };
-        let value = Value::unless_null(&body.value);
+        let value = body.value.unless_null();
         let group = self.router.group_of(&key);
         let operation = Operation::Cas { key, expect, value };
         self.write_and_respond(group, options, operation).await
+    }
+
+    /// The stored value of a key if it equals `expected`, and otherwise `expected`.
+    ///
+    /// The state machine compares texts. A client that has read `1.50` may well send it back as
+    /// `1.5`, so a condition with decimals gets the spelling that the key has now.
+    pub(super) async fn as_stored(
+        &self,
+        key: &[u8],
+        expected: Value,
+        forward: Forward,
+    ) -> Result<Value, Error> {
+        if !expected.has_other_spellings() {
+            return Ok(expected);
+        }
+        let group = self.router.group_of(key);
+        let state = self.router.read(group, ReadMode::Index, forward).await?;
+        let stored = state.read().get(key).map(|record| record.value.clone());
+        let equal = stored.filter(|stored| stored.equals_json(&expected));
+        Ok(equal.unwrap_or(expected))
     }
 
     /// Proposes an operation and responds with its result.

@@ -34,7 +34,13 @@ impl Api {
             return Err(Error::bad_request("owner must have 1 to 1024 bytes"));
         }
         let operation = match (verb, body.token) {
-            ("acquire", _) => {
+            ("acquire", Some(_)) => {
+                return Err(Error::bad_request("acquire takes no token; use renew"));
+            }
+            ("renew" | "release", _) if body.ttl_ms.is_some() => {
+                return Err(Error::bad_request("only acquire takes ttl_ms"));
+            }
+            ("acquire", None) => {
                 let Some(ttl_ms @ 1..=TTL_MS_MAX) = body.ttl_ms else {
                     let message = format!("ttl_ms must be 1 to {TTL_MS_MAX}");
                     return Err(Error::bad_request(message));

@@ -13,6 +13,7 @@ mod lease;
 mod listener;
 mod metrics;
 mod origin;
+mod parameters;
 mod request;
 mod state_hash;
 mod txn;

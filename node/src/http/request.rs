@@ -14,9 +14,9 @@ use percent_encoding::percent_decode_str;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
-use super::Limits;
 use super::connections::{BodyMemory, Connection, UNCOUNTED_BODY_LEN};
 use super::error::Error;
+use super::{Limits, parameters};
 use crate::config::ReadMode;
 use crate::group::Forward;
 use crate::state_machine::RequestId;
@@ -64,6 +64,7 @@ impl Request {
                 ))
             })?
         };
+        parameters::check(&parts, &body)?;
         Ok(Request {
             parts: Box::new(parts),
             body,

@@ -6,7 +6,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use hyper::StatusCode;
 use serde::Deserialize;
-use serde_json::Value as Json;
 
 use super::error::Error;
 use super::request::{Request, check_key};
@@ -26,8 +25,8 @@ struct TxnBody {
 struct Op {
     f: Function,
     key: String,
-    #[serde(default)]
-    value: Json,
+    #[serde(default, deserialize_with = "json::optional_value")]
+    value: Option<Value>,
 }
 
 #[derive(Clone, Copy, Deserialize)]
@@ -63,11 +62,11 @@ impl Api {
         }
         let mut micro_ops = Vec::with_capacity(ops.len());
         let mut group = None;
-        // Kept as text: a parsed value takes many times as much memory.
         let mut echoes = Vec::with_capacity(ops.len());
         for Op { f, key, value } in ops {
             check_key(&key)?;
-            echoes.push((f, json::string(&key), value.to_string()));
+            let mut value = value.unwrap_or(Value::NULL);
+            echoes.push((f, json::string(&key), value.clone()));
             let key = Bytes::copy_from_slice(key.as_bytes());
             let group_of_key = self.router.group_of(&key);
             if *group.get_or_insert(group_of_key) != group_of_key {
@@ -77,9 +76,12 @@ impl Api {
                     "the keys belong to different groups; a transaction cannot span groups",
                 ));
             }
+            if matches!(f, Function::Compare) {
+                value = self.as_stored(&key, value, options.forward).await?;
+            }
             micro_ops.push(MicroOp {
                 key,
-                action: action(f, &value)?,
+                action: action(f, value)?,
             });
         }
         let group = group.expect("there is at least one op");
@@ -92,7 +94,7 @@ impl Api {
         let results_len: usize = results.iter().flatten().map(Value::json_len).sum();
         let echoes_len: usize = echoes
             .iter()
-            .map(|(_, key, value)| key.len() + value.len())
+            .map(|(_, key, value)| key.len() + value.json_len())
             .sum();
         // The results are already in memory, so do not wait for the reservation.
         let memory = request
@@ -108,7 +110,7 @@ impl Api {
                 (Function::R | Function::Add, Some(value)) => json::value(value),
                 (Function::R | Function::Add, None) => "null".into(),
                 // An append shows only its element: lists would make responses ever longer.
-                (Function::W | Function::Append | Function::Compare, _) => given.into(),
+                (Function::W | Function::Append | Function::Compare, _) => json::value(&given),
             };
             let comma = if at == 0 { "" } else { "," };
             let f = f.name();
@@ -126,16 +128,14 @@ impl Api {
     }
 }
 
-fn action(f: Function, value: &Json) -> Result<Action, Error> {
+fn action(f: Function, value: Value) -> Result<Action, Error> {
     Ok(match f {
         Function::R => Action::Read,
-        Function::W => Action::Write(Value::unless_null(value)),
-        Function::Append => Action::Append(Value::json(value)),
-        Function::Compare => Action::Compare(Value::unless_null(value)),
-        Function::Add => Action::Add(
-            value
-                .as_i64()
-                .ok_or_else(|| Error::bad_request("the value of add must be an integer"))?,
-        ),
+        Function::W => Action::Write(value.unless_null()),
+        Function::Append => Action::Append(value),
+        Function::Compare => Action::Compare(value.unless_null()),
+        Function::Add => Action::Add(value.as_integer().ok_or_else(|| {
+            Error::bad_request("the value of add must be an integer of at most 64 bits")
+        })?),
     })
 }

@@ -8,6 +8,7 @@
 //! a clone while the original keeps changing.
 
 mod command;
+mod json;
 mod key;
 mod kv;
 mod lease;

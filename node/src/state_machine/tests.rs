@@ -173,7 +173,7 @@ fn a_transaction_that_reads_too_much_is_refused_before_it_has_an_effect() {
 #[test]
 fn a_list_cannot_grow_beyond_its_limit() {
     let mut driver = Driver::default();
-    let element = Value::json(&"x".repeat(LIST_LEN_MAX / 4).into());
+    let element = json(&format!("{:?}", "x".repeat(LIST_LEN_MAX / 4)));
     let append = || op("l", Action::Append(element.clone()));
     let three = Operation::Txn(vec![append(), append(), append()]);
     assert!(matches!(driver.run(three), Outcome::Committed(_)));

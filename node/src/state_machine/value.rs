@@ -1,10 +1,12 @@
 //! Values: JSON or raw bytes.
 //!
-//! JSON is converted to a canonical text (no spaces, sorted keys) when it arrives, so that the
-//! state machine can compare and append values without parsing them.
+//! JSON is converted to a [canonical text](super::json) when it arrives, so that the state machine
+//! can compare and append values without parsing them.
 
 use bytes::{Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
+
+use super::json;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Value {
@@ -14,18 +16,26 @@ pub(crate) enum Value {
 }
 
 impl Value {
-    pub(crate) fn json(value: &serde_json::Value) -> Value {
-        Value::Json(Bytes::from(value.to_string()))
-    }
+    pub(crate) const NULL: Value = Value::Json(Bytes::from_static(b"null"));
 
     /// Returns `None` for `null`, which stands for an absent key in requests.
-    pub(crate) fn unless_null(value: &serde_json::Value) -> Option<Value> {
-        (!value.is_null()).then(|| Value::json(value))
+    pub(crate) fn unless_null(self) -> Option<Value> {
+        (self != Value::NULL).then_some(self)
     }
 
     /// Parses JSON and converts it to its canonical text.
     pub(crate) fn parse_json(text: &[u8]) -> Result<Value, serde_json::Error> {
-        serde_json::from_slice(text).map(|value| Value::json(&value))
+        Ok(Value::Json(json::canonical(text)?.into()))
+    }
+
+    /// True if an equal value can have another text.
+    pub(crate) fn has_other_spellings(&self) -> bool {
+        matches!(self, Value::Json(text) if json::has_decimals(text))
+    }
+
+    /// True if both are JSON, and differ at most in the spelling of decimals.
+    pub(crate) fn equals_json(&self, other: &Value) -> bool {
+        matches!((self, other), (Value::Json(left), Value::Json(right)) if json::are_equal(left, right))
     }
 
     pub(crate) fn bytes(&self) -> &Bytes {

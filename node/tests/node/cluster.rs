@@ -32,6 +32,7 @@ pub(crate) struct Cluster {
     /// True if nodes without `--join` found a cluster when their data directories are empty.
     pub(crate) founds: bool,
     pub(crate) nodes: Vec<Node>,
+    program: &'static str,
     /// Flags of all nodes.
     flags: Vec<String>,
     client: reqwest::Client,
@@ -79,6 +80,7 @@ impl Cluster {
             flags: Vec::new(),
             wrapper: Vec::new(),
             founds: true,
+            program: env!("CARGO_BIN_EXE_node-under-test"),
             client: reqwest::Client::builder().timeout(TIMEOUT).build().unwrap(),
             dir: TempDir::new().unwrap(),
         };
@@ -90,6 +92,13 @@ impl Cluster {
     /// Adds flags for all nodes that are started from now on.
     pub(crate) fn add_flags(&mut self, flags: &[&str]) {
         self.flags.extend(flags.iter().map(ToString::to_string));
+    }
+
+    /// Gives a known bug to all nodes that are started from now on.
+    #[cfg(feature = "bugs")]
+    pub(crate) fn plant(&mut self, bug: &str) {
+        self.program = env!("CARGO_BIN_EXE_ordeal-node-bugs");
+        self.add_flags(&["--bug", bug]);
     }
 
     fn add(&mut self, id: u64) {
@@ -156,8 +165,11 @@ impl Cluster {
             .open(self.dir.path().join(format!("log{id}")))
             .unwrap();
         let node = self.node(id);
-        let program = env!("CARGO_BIN_EXE_node-under-test");
-        let mut words = self.wrapper.iter().map(String::as_str).chain([program]);
+        let mut words = self
+            .wrapper
+            .iter()
+            .map(String::as_str)
+            .chain([self.program]);
         let mut command = Command::new(words.next().unwrap());
         command
             .args(words)

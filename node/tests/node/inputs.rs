@@ -50,6 +50,41 @@ async fn each_invalid_request_gets_its_error() {
     assert_eq!(answer.unwrap().0, 400, "a session without a sequence");
 }
 
+#[tokio::test]
+async fn a_request_with_an_unknown_condition_changes_nothing() {
+    let cluster = Cluster::start(1, &[]).await;
+    cluster.put(1, "k", "kept").await;
+    let renewal = json!({"owner": "a", "token": 1, "ttl_ms": 5});
+    for (method, path, body) in [
+        ("DELETE", "/kv/k?revision=999", None),
+        ("DELETE", "/kv/k", Some(json!({"revision": 999}))),
+        ("PUT", "/kv/k?cas", Some(json!(1))),
+        ("GET", "/kv?prefx=a", None),
+        ("GET", "/kv?prefix", None),
+        ("GET", "/kv/k?read=stale&read=index", None),
+        ("POST", "/lease/l/acquire", Some(renewal.clone())),
+        ("POST", "/lease/l/renew", Some(renewal)),
+    ] {
+        println!("{method} {path}");
+        assert_fails(
+            &cluster.send(1, method, path, body).await,
+            400,
+            "bad_request",
+        );
+    }
+    for name in [
+        "if-match",
+        "if-none-match",
+        "if-unmodified-since",
+        "ordeal-revision",
+    ] {
+        let headers = [(name, "999".to_owned())];
+        let answer = cluster.try_send(1, "PUT", "/kv/k", Some(json!(1)), &headers);
+        assert_fails(&answer.await.unwrap(), 400, "bad_request");
+    }
+    assert_eq!(cluster.get(1, "k").await, Some(json!("kept")));
+}
+
 #[test]
 fn random_requests_get_json_and_never_a_server_error() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
@@ -81,7 +116,7 @@ fn random_requests_get_json_and_never_a_server_error() {
     let input = (
         proptest::sample::select(vec!["GET", "PUT", "POST", "DELETE"]),
         proptest::sample::select(paths.to_vec()),
-        "(\\?[a-z]{1,6}=[%&=a-z0-9]{0,8}){0,2}",
+        "(\\?(read|limit|after|[a-z]{1,6})=[%&=a-z0-9]{0,8}){0,2}",
         proptest::sample::select(vec!["application/json", "text/plain"]),
         json_like(),
     );

@@ -10,6 +10,7 @@ mod inputs;
 mod limits;
 mod lineage;
 mod membership;
+mod numbers;
 mod operations;
 mod protocols;
 mod recovery;

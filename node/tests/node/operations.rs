@@ -164,7 +164,7 @@ async fn a_request_that_must_not_be_forwarded_gets_the_leaders_address() {
     let no_forward = [("ordeal-forward", "no".to_owned())];
     let request = async |leader: u64, method, path| {
         let follower = leader % 3 + 1;
-        let body = Some(json!(1));
+        let body = (method == "PUT").then(|| json!(1));
         cluster
             .wait_for_status(follower, "it knows a leader", |it| !it["leader"].is_null())
             .await;
