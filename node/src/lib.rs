@@ -10,6 +10,7 @@
 //! `storage`, `transport` and `state_machine` do not depend on each other. All modules may use
 //! `config`, `encoding`, `lineage`, `diagnostics` and `bugs`. `cli` also has the commands that work
 //! on a stopped node's data, one of which uses [`recovery`]. [`group`] describes the path of a command.
+//! [`membership`] sits between `http` and `router`, and carries a change of members through all groups.
 
 mod bugs;
 pub mod cli;
@@ -19,6 +20,7 @@ mod encoding;
 mod group;
 mod http;
 mod lineage;
+mod membership;
 mod recovery;
 mod router;
 mod server;

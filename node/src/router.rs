@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use futures::future::{join_all, try_join_all};
 use parking_lot::RwLock;
 use raft::NodeId;
 use serde::de::DeserializeOwned;
@@ -12,8 +13,8 @@ use tokio::time::timeout;
 use crate::bugs::{Bug, Bugs};
 use crate::config::{ReadMode, Timeouts};
 use crate::group::{
-    AddressBook, AdminCommand, Checkpoint, ClientRequest, Failure, Forward, GroupId, Groups,
-    NodeStatus, PeerRequest, Reply, decode_response,
+    AddressBook, AdminCommand, Checkpoint, ClientRequest, Failure, Forward, GroupId, GroupMembers,
+    Groups, NodeStatus, PeerRequest, Reply, decode_response,
 };
 use crate::state_machine::{Answer, Command, Operation, State};
 use crate::transport::{RequestError, Transport};
@@ -43,6 +44,42 @@ impl Router {
         } else {
             crc32c::crc32c(key) % self.groups.len() as GroupId
         }
+    }
+
+    /// Does something in each of the groups, many at a time. Returns the results in their order.
+    pub(crate) async fn in_each<F: Future>(
+        &self,
+        groups: impl IntoIterator<Item = GroupId>,
+        action: impl Fn(GroupId) -> F,
+    ) -> Vec<F::Output> {
+        let groups: Vec<GroupId> = groups.into_iter().collect();
+        let mut results = Vec::with_capacity(groups.len());
+        for batch in groups.chunks(self.batch_len()) {
+            let actions: Vec<F> = batch.iter().copied().map(&action).collect();
+            results.extend(join_all(actions).await);
+        }
+        results
+    }
+
+    /// Like [`in_each`](Self::in_each), but stops at the first error.
+    pub(crate) async fn try_in_each<T, E, F: Future<Output = Result<T, E>>>(
+        &self,
+        groups: Range<GroupId>,
+        action: impl Fn(GroupId) -> F,
+    ) -> Result<Vec<T>, E> {
+        let groups: Vec<GroupId> = groups.collect();
+        let mut results = Vec::with_capacity(groups.len());
+        for batch in groups.chunks(self.batch_len()) {
+            let actions: Vec<F> = batch.iter().copied().map(&action).collect();
+            results.extend(try_join_all(actions).await?);
+        }
+        Ok(results)
+    }
+
+    /// The number of groups that one client's request concerns at a time. It leaves most of the
+    /// engine's queue to other clients, and fits into the leader's queue of forwarded requests.
+    fn batch_len(&self) -> usize {
+        (self.requests.max_capacity() / 8).clamp(1, 128)
     }
 
     /// Proposes a command and waits until it is applied here or at the leader.
@@ -201,15 +238,13 @@ impl Router {
     /// Readmits a member that lost its disk. It votes again once it has applied this.
     pub(crate) async fn readmit(&self, node: NodeId) -> Result<u64, Failure> {
         let incarnation = self.incarnation_of(node).await?;
-        let mut index = 0;
-        for group in self.groups() {
-            index = self.register(group, node, incarnation, true).await?.index;
-        }
-        Ok(index)
+        let register = |group| self.register(group, node, incarnation, true);
+        let answers = self.try_in_each(self.groups(), register).await?;
+        Ok(answers.last().map_or(0, |answer| answer.index))
     }
 
     /// Asks a member for the incarnation of its data directory.
-    async fn incarnation_of(&self, node: NodeId) -> Result<u64, Failure> {
+    pub(crate) async fn incarnation_of(&self, node: NodeId) -> Result<u64, Failure> {
         if node == self.id {
             return Ok(self.incarnation);
         }
@@ -232,11 +267,23 @@ impl Router {
         }
     }
 
+    /// This node's view of the members of these groups, which may be stale.
+    pub(crate) async fn members(
+        &self,
+        groups: Range<GroupId>,
+    ) -> Result<Vec<GroupMembers>, Failure> {
+        let (reply, members) = oneshot::channel();
+        self.enqueue(ClientRequest::Members { groups, reply })?;
+        match timeout(self.timeouts.operation, members).await {
+            Ok(Ok(members)) => Ok(members),
+            _ => Err(Failure::Stopping),
+        }
+    }
+
     /// A copy of the state with every write that was acknowledged before this call.
     pub(crate) async fn checkpoint(&self) -> Result<Checkpoint, Failure> {
-        for group in self.groups() {
-            self.read(group, ReadMode::Follower, Forward::No).await?;
-        }
+        let read = |group| self.read(group, ReadMode::Follower, Forward::No);
+        self.try_in_each(self.groups(), read).await?;
         let (reply, checkpoint) = oneshot::channel();
         self.enqueue(ClientRequest::Checkpoint { reply })?;
         let checkpoint = checkpoint.await.map_err(|_| Failure::Stopping)?;

@@ -162,8 +162,9 @@ impl Configuration {
             .and(quorum::vote_result(&self.outgoing, &vote_of))
     }
 
-    /// The configuration that follows this joint one.
-    pub(crate) fn leave_joint(&self) -> Configuration {
+    /// The configuration that follows this one if it is joint, and otherwise this one.
+    #[must_use]
+    pub fn leave_joint(&self) -> Configuration {
         let mut next = self.clone();
         next.outgoing.clear();
         next.learners.append(&mut next.learners_next);

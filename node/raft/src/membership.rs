@@ -22,6 +22,18 @@ use crate::entry::{Configuration, Entry, Index, NodeId, Payload};
 use crate::error::Refused;
 
 impl Configuration {
+    /// The configuration that is in force once these changes are complete.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a change does not fit the members, or if nothing changes.
+    pub fn after(&self, changes: &[Change]) -> Result<Configuration, Refused> {
+        let next = self
+            .leave_joint()
+            .with_changes(changes, Transition::Automatic)?;
+        Ok(next.leave_joint())
+    }
+
     /// The configuration that these changes lead to; joint if `transition` requires it. This
     /// configuration must not be joint.
     pub(crate) fn with_changes(

@@ -23,12 +23,14 @@ mod completions;
 mod engine;
 mod event;
 mod inbox;
+mod members;
 mod peer_request;
 mod replica;
 mod snapshots;
 mod status;
 mod timeouts;
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::BytesMut;
@@ -45,6 +47,7 @@ pub(crate) use apply::apply_entry;
 pub(crate) use checkpoint::Checkpoint;
 pub(crate) use engine::{Engine, EngineParts};
 pub(crate) use inbox::Inbox;
+pub(crate) use members::{GroupMembers, MembersSummary, PendingChange, check_lineages};
 pub(crate) use peer_request::{PeerRequest, decode_response};
 pub(crate) use snapshots::load as load_snapshot;
 pub(crate) use status::{GroupStatus, NodeStatus};
@@ -130,6 +133,11 @@ pub(crate) enum ClientRequest {
     },
     Status {
         reply: oneshot::Sender<NodeStatus>,
+    },
+    /// Report this node's view of the members of these groups.
+    Members {
+        groups: Range<GroupId>,
+        reply: oneshot::Sender<Vec<GroupMembers>>,
     },
     Checkpoint {
         /// Gets `None` while a group installs a snapshot.

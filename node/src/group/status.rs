@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering;
 use raft::{Index, NodeId, Term};
 use serde::Serialize;
 
-use super::GroupId;
 use super::replica::Replica;
+use super::{GroupId, MembersSummary};
 use crate::config::Member;
 
 #[derive(Clone, Debug, Serialize)]
@@ -30,6 +30,7 @@ pub(crate) struct NodeStatus {
     pub(crate) applied: Index,
     pub(crate) groups: Vec<GroupStatus>,
     pub(crate) members: Vec<Member>,
+    pub(crate) membership: MembersSummary,
     pub(crate) uptime_ms: u64,
     /// Size of the data directory.
     pub(crate) disk_bytes: u64,

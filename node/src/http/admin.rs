@@ -9,7 +9,8 @@ use super::request::Request;
 use super::{Api, Response, index_response, json_response};
 use crate::config::{Addresses, is_address};
 use crate::group::{AdminCommand, Forward, GroupId};
-use raft::{Change, MembershipChange, NodeId, Transition};
+use crate::membership::{self, ChangeRequest, ChangeResult};
+use raft::{Change, NodeId};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -186,14 +187,17 @@ impl Api {
                 })
             })
             .collect();
-        let text =
-            json!({"members": members, "leader": first.leader, "index": first.configuration.index});
+        let text = json!({
+            "members": members, "leader": first.leader, "index": first.configuration.index,
+            "membership": status.membership,
+        });
         Ok(json_response(text.to_string()))
     }
 
     pub(super) async fn change_members(&self, request: Request) -> Result<Response, Error> {
         self.authorize(&request)?;
         let forward = request.forward();
+        let is_forced = request.query_flag("force")?;
         let MembersBody {
             changes,
             group,
@@ -209,17 +213,48 @@ impl Api {
             .into_iter()
             .map(ChangeBody::into_change)
             .collect::<Result<_, _>>()?;
-        let transition = if joint {
-            Transition::Joint
-        } else {
-            Transition::Automatic
-        };
-        let change = MembershipChange::Apply {
+        self.check_group(group)?;
+        let change = ChangeRequest {
             changes,
-            transition,
+            group,
+            is_joint: joint,
+            is_forced,
+            forward,
         };
-        self.for_groups(group, forward, &AdminCommand::Change(change))
+        self.respond_to_change(membership::change(&self.router, &change).await?)
             .await
+    }
+
+    /// `DELETE /members/change`
+    pub(super) async fn take_change_back(&self, request: &Request) -> Result<Response, Error> {
+        self.check_token(request)?;
+        let is_forced = request.query_flag("force")?;
+        let result = membership::take_back(&self.router, is_forced, request.forward()).await?;
+        self.respond_to_change(result).await
+    }
+
+    async fn respond_to_change(&self, result: ChangeResult) -> Result<Response, Error> {
+        if let ChangeResult::Finished(index) = result {
+            return Ok(index_response(index));
+        }
+        let status = self.router.status().await;
+        let summary = status
+            .map_err(|failure| Error::from(failure).indefinite())?
+            .membership;
+        let message = format!(
+            "the change was accepted, but is not known to be finished: this node sees {} of {} groups \
+             done; repeat the request to wait for it, or take it back with DELETE /members/change",
+            summary.groups_done, summary.groups
+        );
+        let error = Error::new(StatusCode::GATEWAY_TIMEOUT, "timeout", message);
+        Err(error.indefinite().with("membership", summary))
+    }
+
+    fn check_group(&self, group: Option<GroupId>) -> Result<(), Error> {
+        match group.filter(|group| *group >= self.router.groups().end) {
+            Some(group) => Err(Error::bad_request(format!("there is no group {group}"))),
+            None => Ok(()),
+        }
     }
 
     pub(super) async fn transfer(&self, request: Request) -> Result<Response, Error> {
@@ -248,9 +283,7 @@ impl Api {
         forward: Forward,
         command: &AdminCommand,
     ) -> Result<Response, Error> {
-        if let Some(group) = group.filter(|group| *group >= self.router.groups().end) {
-            return Err(Error::bad_request(format!("there is no group {group}")));
-        }
+        self.check_group(group)?;
         let groups = group.map_or(self.router.groups(), |group| group..group + 1);
         let (first, several) = (groups.start, groups.len() > 1);
         let mut index = 0;

@@ -136,6 +136,7 @@ impl Api {
             (Method::GET, "/backup") => self.backup(&request).await,
             (Method::GET, "/members") => self.members().await,
             (Method::POST, "/members") => self.change_members(request).await,
+            (Method::DELETE, "/members/change") => self.take_change_back(&request).await,
             (Method::POST, "/transfer") => self.transfer(request).await,
             (Method::POST, "/campaign") => self.run_locally(request, AdminCommand::Campaign).await,
             (Method::POST, "/snapshot") => self.run_locally(request, AdminCommand::Snapshot).await,
@@ -147,7 +148,7 @@ impl Api {
                 _,
                 "/kv" | "/txn" | "/sessions" | "/status" | "/state-hash" | "/members" | "/transfer"
                 | "/campaign" | "/snapshot" | "/health" | "/ready" | "/metrics" | "/openapi.json"
-                | "/backup",
+                | "/backup" | "/members/change",
             ) => Err(method_not_allowed()),
             _ => Err(Error::new(
                 StatusCode::NOT_FOUND,

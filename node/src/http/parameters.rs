@@ -24,7 +24,7 @@ fn known_parameters(request: &Parts) -> &'static [&'static str] {
     match (&request.method, request.uri.path()) {
         (&Method::GET, "/kv") => &["prefix", "after", "limit", "read"],
         (&Method::GET, path) if path.starts_with("/kv/") => &["read"],
-        (&Method::POST, "/members") => &["force"],
+        (&Method::POST, "/members") | (&Method::DELETE, "/members/change") => &["force"],
         _ => &[],
     }
 }

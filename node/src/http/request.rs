@@ -109,6 +109,16 @@ impl Request {
         parse_number(name, self.query(name)?.as_deref())
     }
 
+    pub(super) fn query_flag(&self, name: &str) -> Result<bool, Error> {
+        match self.query(name)?.as_deref() {
+            None | Some("false") => Ok(false),
+            Some("true") => Ok(true),
+            Some(text) => Err(Error::bad_request(format!(
+                "{name} must be true or false, not {text:?}"
+            ))),
+        }
+    }
+
     pub(super) fn read_mode(&self) -> Result<ReadMode, Error> {
         match self.query("read")? {
             None => Ok(self.default_reads),

@@ -127,8 +127,8 @@ pub(crate) async fn register(router: Arc<Router>, mut rebuilding: Option<PathBuf
             .map(|(group, _)| group)
             .collect();
         let readmit = rebuilding.is_some();
-        for group in &missing {
-            let answer = router.register(*group, id, incarnation, readmit).await;
+        let register = |group| router.register(group, id, incarnation, readmit);
+        for answer in router.in_each(missing.clone(), register).await {
             let wiped =
                 answer.is_ok_and(|answer| answer.outcome == Outcome::Refused(Refusal::Wiped));
             if wiped && !std::mem::replace(&mut warned, true) {

@@ -19,6 +19,7 @@ use tokio::task::JoinHandle;
 use crate::config::Config;
 use crate::group::{AddressBook, Engine, EngineParts, Inbox};
 use crate::http::{self, Api, HostNames, Limits, Metrics};
+use crate::membership;
 use crate::router::Router;
 use crate::storage::{DirectoryLock, Floors, Wal};
 use crate::transport::{Secrets, Transport, TransportOptions};
@@ -29,6 +30,7 @@ pub(crate) use founding::format;
 pub(crate) struct Server {
     engine: JoinHandle<anyhow::Result<()>>,
     registration: JoinHandle<()>,
+    member_changes: JoinHandle<()>,
     http: JoinHandle<()>,
     stop_engine: watch::Sender<bool>,
     stop_http: watch::Sender<bool>,
@@ -115,6 +117,7 @@ impl Server {
         let rebuilding = is_rebuilding.then(|| config.data.clone());
         let registration = disk_loss::register(Arc::clone(&router), rebuilding);
         let registration = tokio::spawn(registration);
+        let member_changes = tokio::spawn(membership::carry_out_changes(Arc::clone(&router)));
 
         let api = Arc::new(Api {
             router,
@@ -138,6 +141,7 @@ impl Server {
         Ok(Server {
             engine,
             registration,
+            member_changes,
             http: tokio::spawn(http),
             stop_engine,
             stop_http,
@@ -162,6 +166,7 @@ impl Server {
         self.stop_engine.send_replace(true);
         self.engine.await??;
         self.registration.abort();
+        self.member_changes.abort();
         self.stop_http.send_replace(true);
         let _ = self.http.await;
         let wal = self.wal;

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::command::{Action, Expect, Kind, MicroOp, Outcome, Refusal};
 use super::value::Value;
-use super::{ANSWER_LEN_MAX, APPEND_LEN_MAX, LIST_LEN_MAX, Record, State};
+use super::{ANSWER_LEN_MAX, APPEND_LEN_MAX, CHANGE_KEY, LIST_LEN_MAX, Record, State};
 
 /// Part of a range of keys: at most a number of items, and at most [`ANSWER_LEN_MAX`] bytes unless
 /// the first item alone is longer.
@@ -79,6 +79,7 @@ impl State {
         let rest = self
             .records
             .range::<_, [u8]>((from, Bound::Unbounded))
+            .skip_while(|(key, _)| &key[..] == CHANGE_KEY)
             .take_while(|(key, _)| key.starts_with(prefix));
         Page::fill(
             rest.map(|(key, record)| (Bytes::copy_from_slice(key), record.clone())),

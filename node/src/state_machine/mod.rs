@@ -43,6 +43,9 @@ pub(crate) const LIST_LEN_MAX: usize = 4 << 20;
 /// Maximum total length of the lists that one transaction appends to: each of them is copied.
 pub(crate) const APPEND_LEN_MAX: usize = 64 << 20;
 
+/// The key in group 0 of an unfinished change of the members. It is empty, so no client can name it.
+pub(crate) const CHANGE_KEY: &[u8] = b"";
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct State {
     applied: Index,
@@ -85,7 +88,7 @@ impl State {
     }
 
     pub(crate) fn keys(&self) -> usize {
-        self.records.len()
+        self.records.len() - usize::from(self.records.contains_key(CHANGE_KEY))
     }
 
     /// Applies a configuration. Former members are forgotten, so that their IDs can register again.
@@ -104,6 +107,8 @@ impl State {
         );
         self.applied = index - 1;
         self.configure(index, is_member);
+        // The new history has its own members.
+        self.delete(&Bytes::from_static(CHANGE_KEY));
         self.revision = index;
         self.sessions.open.clear();
         update_all(&mut self.records, |record| record.revision = index);

@@ -95,7 +95,7 @@ pub(super) async fn run(
 }
 
 /// Connects to a peer. Also returns the peer's process, and the cipher for the frames.
-async fn connect(
+pub(super) async fn connect(
     inner: &Inner,
     peer: NodeId,
     address: &str,

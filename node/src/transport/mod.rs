@@ -386,6 +386,16 @@ impl Transport {
         peers.get(&peer).is_none_or(|it| it.urgent.is_unreachable())
     }
 
+    /// True if the node with this ID accepts a connection at the address. It need not be a peer yet.
+    pub(crate) async fn probe(&self, id: NodeId, address: &str) -> bool {
+        let lineage = *self.inner.lineage.borrow();
+        let connected = link::connect(&self.inner, id, address, Lane::Bulk, lineage).await;
+        if let Err(error) = &connected {
+            tracing::info!(peer = id, address, "no answer to a probe: {error}");
+        }
+        connected.is_ok()
+    }
+
     /// The priority that a peer advertises.
     pub(crate) fn priority(&self, peer: NodeId) -> Priority {
         let peers = self.inner.peers.read();

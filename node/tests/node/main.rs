@@ -6,6 +6,7 @@ mod cluster;
 mod damage;
 mod disks;
 mod forwarding;
+mod groups;
 mod inputs;
 mod limits;
 mod lineage;

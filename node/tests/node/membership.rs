@@ -1,5 +1,6 @@
 //! Membership changes and leadership transfers.
 
+use rustix::process::{Signal, kill_process};
 use serde_json::{Value as Json, json};
 
 use crate::cluster::{Cluster, assert_fails, eventually};
@@ -88,6 +89,89 @@ async fn leadership_is_transferred_on_request() {
     let to_non_member = async |_| cluster.post(1, "/transfer", json!({"to": 9})).await;
     let (_, answer) = cluster.with_stable_leader(to_non_member).await;
     assert_fails(&answer, 409, "refused");
+}
+
+#[tokio::test]
+async fn leadership_is_refused_to_a_learner_and_to_a_dead_voter() {
+    let mut cluster = Cluster::start(3, &[]).await;
+    cluster.join(4);
+    change(&cluster, json!([{"add_learner": cluster.member(4)}])).await;
+    cluster.wait_for(4, "configuration/learners", [4]).await;
+    assert_fails(
+        &cluster.post(4, "/campaign", json!({})).await,
+        409,
+        "refused",
+    );
+
+    cluster.kill(3);
+    let is_noticed = |status: &Json| status["groups"][0]["progress"][1]["active"] == false;
+    let to_dead_voter = async |leader| {
+        cluster
+            .wait_for_status(leader, "node 3 is silent", is_noticed)
+            .await;
+        cluster.post(leader, "/transfer", json!({"to": 3})).await
+    };
+    let (_, answer) = cluster.with_stable_leader(to_dead_voter).await;
+    assert_fails(&answer, 409, "refused");
+}
+
+#[tokio::test]
+async fn a_leader_hands_over_although_sighup_follows_sigterm() {
+    let mut cluster = Cluster::start(3, &[]).await;
+    let leader = cluster.leader().await;
+    // Both signals are pending when the node continues.
+    for signal in [Signal::STOP, Signal::TERM, Signal::HUP, Signal::CONT] {
+        kill_process(cluster.pid(leader), signal).unwrap();
+    }
+    assert!(cluster.wait_for_exit(leader).await.success());
+    assert!(cluster.log(leader).contains("stopping"));
+}
+
+#[tokio::test]
+async fn a_new_member_cannot_have_the_address_of_another() {
+    for groups in ["--groups=1", "--groups=3"] {
+        let cluster = Cluster::start(1, &[groups]).await;
+        for field in ["peer", "http"] {
+            let mut copy = json!({"id": 9, "peer": "127.0.0.1:1", "http": "127.0.0.1:2"});
+            copy[field] = cluster.member(1)[field].clone();
+            let body = json!({"changes": [{"add_learner": copy}]});
+            let answer = cluster.post(1, "/members?force=true", body).await;
+            assert_fails(&answer, 409, "refused");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_change_that_loses_the_quorum_needs_force() {
+    for groups in ["--groups=1", "--groups=3"] {
+        let mut cluster = Cluster::start(1, &[groups, "--timeout-ms=1000"]).await;
+        cluster.join(2);
+        cluster.kill(2);
+        let body = json!({"changes": [{"add_voter": cluster.member(2)}]});
+        let answer = cluster.post(1, "/members", body.clone()).await;
+        assert_fails(&answer, 409, "refused");
+        cluster.put(1, "k", 1).await;
+
+        let (status, answer) = cluster.post(1, "/members?force=true", body).await;
+        assert_eq!(status, 504, "{answer}");
+        cluster.start_node_with(2, &["--join"]);
+        cluster.wait_for_voters(2, &[1, 2]).await;
+    }
+}
+
+#[tokio::test]
+async fn a_live_voter_is_not_removed_while_the_quorum_needs_it() {
+    let mut cluster = Cluster::start(3, &[]).await;
+    cluster.kill(3);
+    let remove = async |_| {
+        cluster
+            .post(1, "/members", json!({"changes": [{"remove": 2}]}))
+            .await
+    };
+    cluster.put(1, "k", 1).await;
+    let (_, answer) = cluster.with_stable_leader(remove).await;
+    assert_fails(&answer, 409, "refused");
+    change(&cluster, json!([{"remove": 3}])).await;
 }
 
 #[tokio::test]

@@ -467,6 +467,17 @@ impl Raft {
         self.core.configuration()
     }
 
+    /// The index of the entry that has put the [configuration](Self::configuration) in force.
+    pub fn configuration_index(&self) -> Index {
+        self.core.membership.index()
+    }
+
+    /// True if this node may stand for election: it is a voter, has kept its disk, and is not
+    /// installing a snapshot.
+    pub fn can_campaign(&self) -> bool {
+        self.core.can_campaign()
+    }
+
     /// True if the node cannot make progress until a write in flight is on stable storage.
     ///
     /// A follower with a leader only waits for entries that are already committed. Its replies to

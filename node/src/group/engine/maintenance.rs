@@ -11,9 +11,9 @@ use raft::{NodeId, Priority};
 
 use super::Engine;
 use crate::config::Member;
-use crate::group::GroupId;
 use crate::group::status::{GroupStatus, NodeStatus, RefusedPeer};
 use crate::group::timeouts::Ticks;
+use crate::group::{GroupId, GroupMembers, MembersSummary, PendingChange};
 use crate::storage::Append;
 
 /// Checks after which a node that is a member of no group is forgotten.
@@ -66,10 +66,10 @@ impl Engine {
 
     /// Moves leadership of some groups to the connected voter with the highest priority and, among
     /// those, the fewest groups. A node with priority `never` leads only on request, so it keeps
-    /// its groups.
+    /// its groups. Nothing moves while the groups have different voters: no balance may exist then.
     pub(super) fn rebalance(&mut self) {
         let (own, own_priority) = (self.config.id, self.config.priority);
-        if own_priority == Priority::Never {
+        if own_priority == Priority::Never || !self.has_settled_voters() {
             return;
         }
         let mut led: BTreeMap<NodeId, usize> = BTreeMap::new();
@@ -196,6 +196,26 @@ impl Engine {
         without_candidate
     }
 
+    fn members_summary(&self) -> MembersSummary {
+        let groups: Vec<GroupMembers> = self.replicas.iter().map(GroupMembers::of).collect();
+        MembersSummary::of(&groups, self.pending_change().as_ref())
+    }
+
+    fn pending_change(&self) -> Option<PendingChange> {
+        PendingChange::stored_in(&self.replicas[0].shared.state.read())
+    }
+
+    /// True if all groups have the same voters, and no change is on its way through them.
+    fn has_settled_voters(&self) -> bool {
+        let first = &self.replicas[0].raft.configuration().voters;
+        let mut configurations = self
+            .replicas
+            .iter()
+            .map(|replica| replica.raft.configuration());
+        configurations.all(|members| !members.is_joint() && members.voters == *first)
+            && self.pending_change().is_none()
+    }
+
     pub(super) fn status(&self) -> NodeStatus {
         let groups: Vec<GroupStatus> = self.replicas.iter().map(GroupStatus::of).collect();
         let members = self.addresses.all().into_iter();
@@ -219,6 +239,7 @@ impl Engine {
             commit: first.commit,
             applied: first.applied,
             members: members.collect(),
+            membership: self.members_summary(),
             uptime_ms: self.started.elapsed().as_millis() as u64,
             disk_bytes: self.disk_bytes.load(Ordering::Relaxed),
             disk_full: self.wal.is_full(),

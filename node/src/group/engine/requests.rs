@@ -1,12 +1,15 @@
 //! Requests of clients and peers to a group: passed on to its Raft state machine, or rejected.
 
 use bytes::BytesMut;
-use raft::{Change, MembershipChange, NodeId, Position};
+use raft::{MembershipChange, NodeId, Position};
 
 use super::Engine;
 use crate::config::ReadMode;
 use crate::group::peer_request::{PeerRequest, Waiter};
-use crate::group::{AdminCommand, Checkpoint, ClientRequest, Failure, Forward, GroupId, Reply};
+use crate::group::{
+    AdminCommand, Checkpoint, ClientRequest, Failure, Forward, GroupId, GroupMembers, Reply,
+    check_lineages,
+};
 use crate::state_machine::{Answer, Command};
 use crate::transport;
 
@@ -58,6 +61,10 @@ impl Engine {
                 reply,
             } => self.read(group, mode, forward, reply),
             ClientRequest::Status { reply } => drop(reply.send(self.status())),
+            ClientRequest::Members { groups, reply } => {
+                let replicas = groups.map(|group| &self.replicas[group as usize]);
+                drop(reply.send(replicas.map(GroupMembers::of).collect()));
+            }
             ClientRequest::Checkpoint { reply } => drop(reply.send(self.checkpoint())),
         }
     }
@@ -101,13 +108,8 @@ impl Engine {
     }
 
     fn admin(&mut self, group: GroupId, command: AdminCommand, waiter: Waiter<u64>) {
-        if let AdminCommand::Change(change) = &command
-            && let Some(node) = self.refused_member(change)
-        {
-            return waiter.answer(Err(Failure::Refused(format!(
-                "node {node} has data of another cluster, or from before this one was recovered or \
-                 restored; stop the node, move its data aside, and start it with --join"
-            ))));
+        if let Err(failure) = self.check_admin(group, &command) {
+            return waiter.answer(Err(failure));
         }
         let replica = self.touch(group);
         match command {
@@ -139,19 +141,31 @@ impl Engine {
         }
     }
 
-    /// A member that the change would add although its lineage differs from this node's.
-    fn refused_member(&self, change: &MembershipChange) -> Option<NodeId> {
-        let MembershipChange::Apply { changes, .. } = change else {
-            return None;
-        };
-        let mut refused = self.transport.refused().into_iter().map(|(peer, _)| peer);
-        refused.find(|peer| {
-            changes.iter().any(|change| match change {
-                Change::AddVoter { id, .. }
-                | Change::AddLearner { id, .. }
-                | Change::Join { id, .. } => id == peer,
-                _ => false,
-            })
-        })
+    /// Refuses a command that Raft would accept, although it cannot succeed.
+    fn check_admin(&self, group: GroupId, command: &AdminCommand) -> Result<(), Failure> {
+        let raft = &self.replicas[group as usize].raft;
+        match command {
+            AdminCommand::Change(MembershipChange::Apply { changes, .. }) => {
+                check_lineages(&self.transport, changes)
+            }
+            AdminCommand::Campaign if !raft.can_campaign() => Err(Failure::Refused(
+                "this node cannot be elected: it is no voter, has lost its disk, or is catching up"
+                    .into(),
+            )),
+            // Writes would be refused until the transfer times out.
+            AdminCommand::Transfer(to) => {
+                let peer = raft
+                    .status()
+                    .progress
+                    .into_iter()
+                    .find(|peer| peer.id == *to);
+                if peer.is_some_and(|peer| !peer.active || !self.transport.is_connected(*to)) {
+                    let reason = format!("node {to} does not respond to the leader");
+                    return Err(Failure::Refused(reason));
+                }
+                Ok(())
+            }
+            _ => Ok(()),
+        }
     }
 }
