@@ -122,6 +122,18 @@ pub enum Body {
 }
 
 impl Body {
+    /// True for entries and the answers to them. A transport should queue these apart from the
+    /// other messages, which are short and keep the leader in office.
+    pub fn is_replication(&self) -> bool {
+        matches!(
+            self,
+            Body::Append { .. }
+                | Body::Accepted { .. }
+                | Body::AcceptedUncounted { .. }
+                | Body::Rejected { .. }
+        )
+    }
+
     /// True for messages that only the leader of a term sends.
     pub(crate) fn is_from_leader(&self) -> bool {
         matches!(

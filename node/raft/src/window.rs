@@ -24,7 +24,7 @@ impl Window {
         }
     }
 
-    pub(crate) fn free_first(&mut self) {
+    fn free_first(&mut self) {
         if let Some((_, bytes)) = self.batches.pop_front() {
             self.bytes -= bytes;
         }

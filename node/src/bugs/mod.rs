@@ -45,6 +45,10 @@ pub(crate) enum Bug {
     SnapshotFailureUnreported,
     /// The numbers in a JSON value are rounded to 64 bits when it is put.
     NumbersRounded,
+    /// Heartbeats wait behind entries, so a large one on a slow link deposes the leader.
+    HeartbeatsBehindData,
+    /// A new snapshot deletes the one that is being sent, and the entries that follow it.
+    SentSnapshotDeleted,
 }
 
 #[cfg(feature = "bugs")]
@@ -70,6 +74,8 @@ const ALL: &[(Bug, &str)] = &[
         "snapshot-failure-unreported",
     ),
     (Bug::NumbersRounded, "numbers-rounded"),
+    (Bug::HeartbeatsBehindData, "heartbeats-behind-data"),
+    (Bug::SentSnapshotDeleted, "sent-snapshot-deleted"),
 ];
 
 /// The enabled bugs.

@@ -26,15 +26,19 @@ pub(super) enum Work {
 
 /// Runs until the engine stops.
 pub(super) async fn run(
-    mut work: mpsc::UnboundedReceiver<(GroupId, Work)>,
+    mut work_queue: mpsc::UnboundedReceiver<(GroupId, Work)>,
     groups: Groups,
     events: EventSender,
 ) {
-    while let Some((group, work)) = work.recv().await {
+    while let Some((group, work)) = work_queue.recv().await {
         Failpoint::Apply.pass().await;
         let event = perform(work, group, &groups[group as usize]);
         if events.send((group, event)).is_err() {
             return;
+        }
+        // On a single thread, a backlog would delay the heartbeats.
+        if !work_queue.is_empty() {
+            tokio::task::yield_now().await;
         }
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! A snapshot is written from a frozen clone of the state. The log is truncated only once the
 //! snapshot is synced, and older snapshots are deleted only once the log has recorded the new one.
-//! A transfer first asks the follower for its offset, so that an interrupted one is resumed.
+//! A transfer first asks the follower for its offset, so that an interrupted one is resumed. It can
+//! outlast many newer snapshots: its file stays open, and the log is kept from its index on.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,6 +20,7 @@ use super::peer_request::Waiter;
 use super::replica::Replica;
 use super::{Failure, GroupId, group_span};
 use crate::bugs::failpoint::Failpoint;
+use crate::bugs::{Bug, Bugs};
 use crate::config::Config;
 use crate::state_machine::State;
 use crate::storage::{Append, IncomingSnapshot, Snapshots, Wal};
@@ -37,6 +39,8 @@ const TRANSFERS_MAX: usize = 4;
 struct GroupSnapshots {
     /// Index of the latest snapshot, written or installed.
     index: Index,
+    /// Size of the entries that the log keeps only for followers that are catching up.
+    retained_bytes: usize,
     writing: bool,
     /// Clients that requested the snapshot being written.
     waiters: Vec<Waiter<u64>>,
@@ -63,6 +67,8 @@ pub(super) struct Snapshotter {
     writers: Arc<Semaphore>,
     transfers: Arc<Semaphore>,
     incoming: Arc<Mutex<HashMap<GroupId, IncomingSnapshot>>>,
+    /// For the bug `sent-snapshot-deleted`.
+    abandons_followers: bool,
 }
 
 impl Snapshotter {
@@ -72,6 +78,7 @@ impl Snapshotter {
         wal: Wal,
         events: EventSender,
         config: &Config,
+        bugs: &Bugs,
         replicas: &[Replica],
     ) -> Snapshotter {
         let group = |replica: &Replica| GroupSnapshots {
@@ -91,6 +98,7 @@ impl Snapshotter {
             writers: Arc::new(Semaphore::new(WRITERS_MAX)),
             transfers: Arc::new(Semaphore::new(TRANSFERS_MAX)),
             incoming: Arc::default(),
+            abandons_followers: bugs.has(Bug::SentSnapshotDeleted),
         }
     }
 
@@ -102,7 +110,10 @@ impl Snapshotter {
         if group.writing || index <= group.index.max(group.postponed_to) {
             return;
         }
-        let log_bytes = replica.raft.log_bytes();
+        let log_bytes = replica
+            .raft
+            .log_bytes()
+            .saturating_sub(group.retained_bytes);
         let state_bytes = replica.shared.state.read().size_bytes() as usize;
         let has_many_entries = index >= group.index.saturating_add(self.interval);
         let is_too_long = log_bytes > self.log_bytes_max.max(state_bytes);
@@ -185,15 +196,34 @@ impl Snapshotter {
             group.index = meta.index;
             // With several threads, the event that reports these entries may arrive later.
             replica.raft.applied(meta.index);
-            let keep_bytes = self.log_bytes_max / 2;
-            let keep_from = replica.raft.tail_start(meta.index, self.keep, keep_bytes);
-            replica.raft.compact(meta.clone(), keep_from);
+            self.compact(replica, meta.clone());
             tracing::info!(parent: &replica.span(), index = meta.index, "snapshot written");
             self.record(id, meta.index, Append::compacted(meta));
         }
         for request in requests {
             self.start_transfer(id, request);
         }
+    }
+
+    /// Removes the entries that a snapshot covers from memory, except those that followers need.
+    fn compact(&mut self, replica: &mut Replica, meta: SnapshotMeta) {
+        let raft = &mut replica.raft;
+        let usual_start = raft.tail_start(meta.index, self.keep, self.log_bytes_max / 2);
+
+        // A transfer uses half of the link. So if the link is faster than the writes, they add up to
+        // less than twice the state meanwhile. A slower follower could never catch up.
+        let state_bytes = replica.shared.state.read().snapshot_bytes() as usize;
+        let retained_max = self.log_bytes_max + 2 * state_bytes;
+        let needed = raft
+            .first_needed()
+            .filter(|needed| *needed < usual_start && !self.abandons_followers);
+        let keep_from = needed.map_or(usual_start, |needed| {
+            needed.max(raft.tail_start(meta.index, u64::MAX, retained_max))
+        });
+
+        raft.compact(meta, keep_from);
+        let retained_bytes = raft.log_bytes() - raft.log_bytes_from(usual_start);
+        self.groups[replica.id as usize].retained_bytes = retained_bytes;
     }
 
     /// Records a snapshot in the log.
@@ -221,10 +251,11 @@ impl Snapshotter {
         let transport = Arc::clone(&self.transport);
         let transfers = Arc::clone(&self.transfers);
         let span = group_span(group, request.term);
+        let reopens = self.abandons_followers;
         let sending = async move {
             let _permit = transfers.acquire_owned().await;
             let to = request.to;
-            let meta = transfer(&files, &transport, group, request)
+            let meta = transfer(&files, &transport, group, request, reopens)
                 .await
                 .inspect(|meta| tracing::info!(to, index = meta.index, "snapshot sent"))
                 .inspect_err(|error| tracing::warn!(to, "cannot send a snapshot: {error:#}"))
@@ -269,6 +300,7 @@ impl Snapshotter {
     pub(super) fn install(&mut self, group: GroupId, meta: SnapshotMeta) {
         let latest = &mut self.groups[group as usize].index;
         *latest = meta.index.max(*latest);
+        self.groups[group as usize].retained_bytes = 0;
         self.record(group, meta.index, Append::installed(meta.clone()));
         let (files, events) = (self.files.clone(), self.events.clone());
         spawn_blocking(move || {
@@ -311,12 +343,21 @@ async fn transfer(
     transport: &Transport,
     group: GroupId,
     request: SnapshotRequest,
+    reopens: bool,
 ) -> anyhow::Result<SnapshotMeta> {
     let opened = files.clone();
-    let snapshot = spawn_blocking(move || opened.newest(group)).await??;
-    let snapshot = snapshot
-        .filter(|snapshot| snapshot.meta.index >= request.min_index)
+    let newest = move || {
+        opened
+            .newest(group)?
+            .map(|snapshot| snapshot.send())
+            .transpose()
+    };
+    let outgoing = spawn_blocking(newest).await??;
+    let outgoing = outgoing
+        .filter(|outgoing| outgoing.snapshot.meta.index >= request.min_index)
         .ok_or_else(|| anyhow::anyhow!("no snapshot is recent enough"))?;
+    let outgoing = Arc::new(outgoing);
+    let snapshot = &outgoing.snapshot;
     let (mut offset, mut bytes) = (0, bytes::Bytes::new());
     loop {
         let piece = SnapshotPiece {
@@ -335,12 +376,16 @@ async fn transfer(
             .await?
         {
             Response::SnapshotWanted(offset) => offset,
-            Response::SnapshotComplete => return Ok(snapshot.meta),
+            Response::SnapshotComplete => return Ok(snapshot.meta.clone()),
             Response::Refused(reason) => anyhow::bail!("refused: {reason}"),
             Response::Forward(_) => anyhow::bail!("unexpected response"),
         };
         tokio::time::sleep(sent.elapsed()).await;
-        let file = snapshot.clone();
+        let file = if reopens {
+            Arc::new(snapshot.send()?)
+        } else {
+            Arc::clone(&outgoing)
+        };
         bytes = spawn_blocking(move || file.piece(offset, PIECE_LEN)).await??;
     }
 }

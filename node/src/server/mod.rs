@@ -16,6 +16,7 @@ use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
+use crate::bugs::Bug;
 use crate::config::Config;
 use crate::group::{AddressBook, Engine, EngineParts, Inbox};
 use crate::http::{self, Api, HostNames, Limits, Metrics};
@@ -78,6 +79,7 @@ impl Server {
             priority: config.priority,
             tls: tls.as_ref().and_then(|tls| tls.peers.clone()),
             queue_len_max: TransportOptions::QUEUE_LEN_MAX,
+            mixes_lanes: bugs.has(Bug::HeartbeatsBehindData),
         };
         let transport = Arc::new(Transport::start(options, peer_listener, Arc::new(inbox)));
         let addresses = Arc::new(AddressBook::new(config.initial_members()));

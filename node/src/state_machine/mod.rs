@@ -87,6 +87,13 @@ impl State {
         self.size_bytes
     }
 
+    /// Approximate length of a snapshot.
+    pub(crate) fn snapshot_bytes(&self) -> u64 {
+        /// For the lengths and the revision.
+        const RECORD_OVERHEAD: u64 = 16;
+        self.size_bytes + RECORD_OVERHEAD * self.records.len() as u64
+    }
+
     pub(crate) fn keys(&self) -> usize {
         self.records.len() - usize::from(self.records.contains_key(CHANGE_KEY))
     }

@@ -244,15 +244,10 @@ impl Snapshot {
         })
     }
 
-    /// Reads a piece of the file to send to another node. The last piece is shorter.
-    pub(crate) fn piece(&self, offset: u64, len_max: usize) -> Result<Bytes, StorageError> {
-        let read = || -> io::Result<Bytes> {
-            let len = (self.len.saturating_sub(offset)).min(len_max as u64) as usize;
-            let mut piece = vec![0; len];
-            File::open(&self.path)?.read_exact_at(&mut piece, offset)?;
-            Ok(piece.into())
-        };
-        read().map_err(|e| StorageError::io("read", &self.path, e))
+    /// Opens the file to send it to another node.
+    pub(crate) fn send(&self) -> Result<OutgoingSnapshot, StorageError> {
+        let (snapshot, file) = Snapshot::open_file(&self.path)?;
+        Ok(OutgoingSnapshot { snapshot, file })
     }
 
     /// Verifies the whole file.
@@ -486,6 +481,25 @@ impl Read for SnapshotReader {
         out[..len].copy_from_slice(&self.chunk[self.position..self.position + len]);
         self.position += len;
         Ok(len)
+    }
+}
+
+/// A snapshot that is being sent to another node. Its file is open, so it stays readable when a newer
+/// snapshot replaces it.
+#[derive(Debug)]
+pub(crate) struct OutgoingSnapshot {
+    pub(crate) snapshot: Snapshot,
+    file: File,
+}
+
+impl OutgoingSnapshot {
+    /// Reads a piece of the file. The last piece is shorter.
+    pub(crate) fn piece(&self, offset: u64, len_max: usize) -> Result<Bytes, StorageError> {
+        let len = self.snapshot.len.saturating_sub(offset).min(len_max as u64);
+        let mut piece = vec![0; len as usize];
+        let read = self.file.read_exact_at(&mut piece, offset);
+        read.map_err(|e| StorageError::io("read", &self.snapshot.path, e))?;
+        Ok(piece.into())
     }
 }
 

@@ -41,10 +41,38 @@ const PROOF: u8 = 9;
 /// The purpose of a connection. Large transfers must not delay heartbeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Lane {
-    /// For Raft messages and forwarded requests.
+    /// For heartbeats, votes, and short requests and responses.
     Urgent,
-    /// For snapshots.
+    /// For entries, snapshots, and long requests and responses.
     Bulk,
+}
+
+impl Lane {
+    /// The longest body of a request or a response on the urgent lane.
+    const URGENT_LEN_MAX: usize = 4 << 10;
+
+    /// All entries take the same lane whatever their size, so that they arrive in order.
+    pub(super) fn of_message(message: &Message) -> Lane {
+        if message.body.is_replication() {
+            Lane::Bulk
+        } else {
+            Lane::Urgent
+        }
+    }
+
+    pub(super) fn of_request(request: &Request) -> Lane {
+        match request {
+            Request::Forward(body) if body.len() <= Lane::URGENT_LEN_MAX => Lane::Urgent,
+            Request::Forward(_) | Request::Snapshot(_) => Lane::Bulk,
+        }
+    }
+
+    pub(super) fn of_response(response: &Response) -> Lane {
+        match response {
+            Response::Forward(body) if body.len() > Lane::URGENT_LEN_MAX => Lane::Bulk,
+            _ => Lane::Urgent,
+        }
+    }
 }
 
 /// The first frame of a node that opens a connection.

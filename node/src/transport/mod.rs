@@ -1,5 +1,5 @@
-//! Connections between the nodes: to each peer, one for the messages of all groups and one for
-//! snapshots.
+//! Connections between the nodes: to each peer, one for the data of all groups, and one for the
+//! heartbeats and votes that must not wait behind it.
 //!
 //! Messages may be lost, and are not kept for a peer that is not connected. Requests get a response
 //! or an error, which tells whether the request may have been executed. The transport does not
@@ -66,6 +66,8 @@ pub(crate) struct TransportOptions {
     pub(crate) tls: Option<PeerTls>,
     /// Bytes that may wait for a peer's socket; messages beyond that are dropped.
     pub(crate) queue_len_max: usize,
+    /// For the bug `heartbeats-behind-data`: all messages take the urgent lane.
+    pub(crate) mixes_lanes: bool,
 }
 
 impl TransportOptions {
@@ -112,7 +114,9 @@ impl Reply {
     /// Sends the response. If that fails, the other side's request times out.
     pub(crate) fn send(self, response: &Response) {
         if let Some(peer) = self.inner.peers.read().get(&self.to) {
-            let _ = peer.urgent.response(self.id, response);
+            let _ = peer
+                .outbox(Lane::of_response(response))
+                .response(self.id, response);
         }
     }
 }
@@ -120,7 +124,7 @@ impl Reply {
 /// A request that waits for its response.
 struct Pending {
     to: NodeId,
-    lane: Lane,
+    is_snapshot_piece: bool,
     answer: oneshot::Sender<Response>,
 }
 
@@ -215,7 +219,7 @@ impl Inner {
     /// responses. A piece has a long timeout, and is safe to send again. Other requests are not.
     fn fail_pieces(&self, peer: NodeId) {
         let mut waiting = self.waiting.lock();
-        waiting.retain(|_, it| (it.to, it.lane) != (peer, Lane::Bulk));
+        waiting.retain(|_, it| it.to != peer || !it.is_snapshot_piece);
     }
 
     /// Reports peers as unreachable, from another task because the caller may hold a lock that the
@@ -351,9 +355,14 @@ impl Transport {
         let peers = self.inner.peers.read();
         for Envelope { to, message } in envelopes {
             crate::diagnostics::trace::sent(group, *to, message);
+            let lane = if self.inner.options.mixes_lanes {
+                Lane::Urgent
+            } else {
+                Lane::of_message(message)
+            };
             let queued = peers
                 .get(to)
-                .is_some_and(|peer| peer.urgent.message(group, message).is_ok());
+                .is_some_and(|peer| peer.outbox(lane).message(group, message).is_ok());
             if !queued && !lost.contains(to) {
                 lost.push(*to);
             }
@@ -365,13 +374,15 @@ impl Transport {
         }
     }
 
-    /// Sends the queued messages: one system call for each peer, if its socket accepts them.
+    /// Sends the queued messages: one system call for each connection, if its socket accepts them.
     pub(crate) fn flush(&self) {
         for peer in self.inner.peers.read().values() {
             peer.urgent.flush();
+            peer.bulk.flush();
         }
     }
 
+    /// True if heartbeats can be sent to the peer.
     pub(crate) fn is_connected(&self, peer: NodeId) -> bool {
         self.inner
             .peers
@@ -411,11 +422,11 @@ impl Transport {
     ) -> Result<Response, RequestError> {
         let id = self.inner.next_request.fetch_add(1, Ordering::Relaxed);
         let (answer, answered) = oneshot::channel();
-        let lane = match request {
-            Request::Forward(_) => Lane::Urgent,
-            Request::Snapshot(_) => Lane::Bulk,
+        let pending = Pending {
+            to,
+            is_snapshot_piece: matches!(request, Request::Snapshot(_)),
+            answer,
         };
-        let pending = Pending { to, lane, answer };
         self.inner.waiting.lock().insert(id, pending);
         let _waiting = Waiting {
             inner: &self.inner,
@@ -424,10 +435,7 @@ impl Transport {
         let outbox = {
             let peers = self.inner.peers.read();
             let peer = peers.get(&to).ok_or(RequestError::NotSent)?;
-            Arc::clone(match lane {
-                Lane::Urgent => &peer.urgent,
-                Lane::Bulk => &peer.bulk,
-            })
+            Arc::clone(peer.outbox(Lane::of_request(request)))
         };
         outbox
             .request(id, request)

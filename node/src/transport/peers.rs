@@ -31,6 +31,13 @@ pub(super) struct Peer {
 }
 
 impl Peer {
+    pub(super) fn outbox(&self, lane: Lane) -> &Arc<Outbox> {
+        match lane {
+            Lane::Urgent => &self.urgent,
+            Lane::Bulk => &self.bulk,
+        }
+    }
+
     /// The priority that the peer advertises; the default until it has connected.
     pub(super) fn priority(&self) -> Priority {
         self.advertised

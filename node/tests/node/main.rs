@@ -11,6 +11,7 @@ mod inputs;
 mod limits;
 mod lineage;
 mod membership;
+mod narrow_links;
 mod numbers;
 mod operations;
 mod protocols;

@@ -91,6 +91,22 @@ impl Raft {
         }
     }
 
+    /// On a leader, the first entry that a responding peer may still need. Keep the log from there on
+    /// when you [`compact`](Self::compact) it, as far as memory allows. Otherwise a peer whose snapshot
+    /// takes longer than the time between two snapshots needs another one, and never catches up.
+    pub fn first_needed(&self) -> Option<Index> {
+        match &self.role {
+            Role::Leader(leader) => leader.first_needed(&self.core),
+            Role::Follower(_) | Role::Candidate(_) => None,
+        }
+    }
+
+    /// The size of the entries in memory from `first` on, in bytes. Takes linear time.
+    pub fn log_bytes_from(&self, first: Index) -> usize {
+        let log = &self.core.log;
+        log.range_bytes(first.max(log.first_index()) - 1, log.last_index())
+    }
+
     fn progress(&self) -> Vec<PeerStatus> {
         let Role::Leader(leader) = &self.role else {
             return Vec::new();

@@ -193,8 +193,7 @@ impl Leader {
                 let behind = peer.counted < core.log.last_index() && !core.bug(Bug::NeverRevived);
                 if peer.quiet && behind {
                     peer.quiet = false;
-                    peer.allow_one_more(window(core), core.config.inflight_max_bytes);
-                    self.replicate_to(core, from, true);
+                    self.check_messages_in_flight(core, from);
                 }
                 self.confirm_rounds(core);
             }
@@ -255,6 +254,45 @@ impl Leader {
             core.send(to, append);
             probe = false;
         }
+    }
+
+    /// Asks a peer that has answered a heartbeat but no append whether it has the entries in flight.
+    /// They are not sent again yet: on a slow link they are merely late, and copies would clog it.
+    fn check_messages_in_flight(&mut self, core: &mut Core, to: NodeId) {
+        let peer = self.progress.get_mut(&to).expect("a peer of this leader");
+        if peer.state == ReplicationState::Snapshot {
+            return;
+        }
+        if peer.may_send(window(core), core.config.inflight_max_bytes) {
+            return self.replicate_to(core, to, true);
+        }
+        let Some(previous) = core.log.position(peer.next - 1) else {
+            // The entries were compacted meanwhile, so the peer gets a snapshot.
+            peer.probe(peer.next);
+            return self.replicate_to(core, to, true);
+        };
+        peer.sent(previous.index, 0);
+        let question = Body::Append {
+            previous,
+            entries: Vec::new(),
+            commit: core.commit,
+        };
+        core.send(to, question);
+    }
+
+    /// See [`Raft::first_needed`](crate::Raft::first_needed).
+    pub(crate) fn first_needed(&self, core: &Core) -> Option<Index> {
+        let active = self
+            .progress
+            .iter()
+            .filter(|(id, _)| self.is_active(core, **id));
+        let needed = active.map(|(_, peer)| match peer.state {
+            ReplicationState::Replicate => peer.matched + 1,
+            ReplicationState::Probe => peer.next,
+            // The snapshot on its way can be as old as the start of the log.
+            ReplicationState::Snapshot => core.log.first_index(),
+        });
+        needed.min()
     }
 
     pub(crate) fn snapshot_sent(&mut self, to: NodeId, sent: Option<Index>) {

@@ -176,16 +176,4 @@ impl Progress {
             self.waiting = true;
         }
     }
-
-    /// Allows one more message, because the peer answered a heartbeat but no append: the messages
-    /// in flight may be lost.
-    pub(crate) fn allow_one_more(&mut self, max: usize, max_bytes: usize) {
-        match self.state {
-            ReplicationState::Probe => self.waiting = false,
-            ReplicationState::Replicate if self.window.is_full(max, max_bytes) => {
-                self.window.free_first();
-            }
-            ReplicationState::Replicate | ReplicationState::Snapshot => {}
-        }
-    }
 }

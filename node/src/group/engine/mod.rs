@@ -112,6 +112,7 @@ impl Engine {
             parts.wal.clone(),
             event_sender,
             &parts.config,
+            &parts.bugs,
             &replicas,
         );
         let round_trips = (parts.config.times.timeouts == TimeoutMode::Auto).then(|| {

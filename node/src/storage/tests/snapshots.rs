@@ -86,6 +86,9 @@ fn a_flipped_bit_in_any_byte_is_detected() {
 fn an_interrupted_transfer_is_resumed() {
     let ((_here, sender), (there, _)) = (directory(), directory());
     let snapshot = write(&sender, 3, 50, &content(1 << 20));
+    let outgoing = snapshot.send().expect("opens");
+    // As when the sender writes a newer snapshot during the transfer.
+    sender.prune(3, 51).expect("deletes");
     let mut interruptions = 0;
     let received = loop {
         // As after a restart.
@@ -93,7 +96,7 @@ fn an_interrupted_transfer_is_resumed() {
         let incoming = receiver.receive(3, 50, 1, snapshot.len, snapshot.digest);
         let mut incoming = incoming.expect("created");
         assert_eq!(incoming.offset(), interruptions * 200_000);
-        let piece = snapshot.piece(incoming.offset(), 200_000);
+        let piece = outgoing.piece(incoming.offset(), 200_000);
         let piece = piece.expect("readable");
         incoming.write(7_777_777, &piece).expect("ignored");
         incoming.write(incoming.offset(), &piece).expect("written");
@@ -117,7 +120,8 @@ fn a_corrupted_transfer_starts_from_the_beginning() {
         incoming.expect("created")
     };
     let mut incoming = begin();
-    let mut piece = snapshot.piece(0, 1 << 20).expect("readable").to_vec();
+    let outgoing = snapshot.send().expect("opens");
+    let mut piece = outgoing.piece(0, 1 << 20).expect("readable").to_vec();
     piece[2000] ^= 1;
     incoming.write(0, &piece).expect("written");
     let error = incoming.finish().expect_err("corrupted");

@@ -75,6 +75,7 @@ fn options(id: NodeId) -> TransportOptions {
         priority: Priority::Low,
         tls: None,
         queue_len_max: 1 << 20,
+        mixes_lanes: false,
     }
 }
 
@@ -106,7 +107,9 @@ impl Node {
 
     /// Waits until this node is connected to a peer.
     async fn wait_for_link(&self, peer: NodeId) {
-        wait_until(|| self.transport.is_connected(peer)).await;
+        let peers = &self.transport.inner.peers;
+        wait_until(|| self.transport.is_connected(peer) && peers.read()[&peer].bulk.is_connected())
+            .await;
     }
 
     /// Waits for an event, skipping others.
