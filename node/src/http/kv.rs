@@ -152,7 +152,7 @@ impl Api {
         Ok(json_response(memory.hold(text)))
     }
 
-    /// One page of keys. The groups are read one after another, so it is not a consistent snapshot.
+    /// One page of keys. The groups are independent, so it is not a consistent snapshot.
     pub(super) async fn range(&self, request: &Request) -> Result<Response, Error> {
         let prefix = request.query("prefix")?.unwrap_or_default();
         let after = request.query("after")?;
@@ -160,14 +160,15 @@ impl Api {
             .query_number("limit")?
             .unwrap_or(PAGE_DEFAULT)
             .clamp(1, PAGE_MAX);
-        let (mut page, mut index) = (Page::default(), 0);
-        for group in self.router.groups() {
-            let state = self.read(group, request).await?;
-            let state = state.read();
-            let after = after.as_deref().map(str::as_bytes);
-            page = page.merge(state.range(prefix.as_bytes(), after, limit), limit);
-            index = index.max(state.applied());
-        }
+        let read = |group| self.read(group, request);
+        let locks = self.router.try_in_each(self.router.groups(), read).await?;
+        // A clone of a state is cheap, and needs no lock.
+        let states: Vec<State> = locks.iter().map(|state| state.read().clone()).collect();
+        let after = after.as_deref().map(str::as_bytes);
+        let page = Page::of(&states, prefix.as_bytes(), after, limit);
+        let index = states.iter().map(State::applied).max().unwrap_or_default();
+        drop(states);
+
         let memory = self.reserve(request, page.len()).await?;
         let text = json::page(&page.items, index, page.more);
         Ok(json_response(memory.hold(text)))
@@ -210,10 +211,10 @@ impl Api {
     }
 
     async fn write_to_other_groups(&self, operation: &Operation) -> Result<(), Error> {
-        for group in self.router.groups().skip(1) {
-            self.write(group, WriteOptions::default(), operation.clone())
-                .await?;
-        }
+        let write = |group| self.write(group, WriteOptions::default(), operation.clone());
+        self.router
+            .try_in_each(1..self.router.groups().end, write)
+            .await?;
         Ok(())
     }
 }

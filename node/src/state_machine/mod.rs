@@ -14,6 +14,7 @@ mod kv;
 mod lease;
 mod session;
 mod snapshot;
+mod transaction;
 mod value;
 
 use bytes::Bytes;
@@ -40,7 +41,8 @@ use session::Sessions;
 pub(crate) const ANSWER_LEN_MAX: usize = 4 << 20;
 /// Maximum length of a list that something is appended to.
 pub(crate) const LIST_LEN_MAX: usize = 4 << 20;
-/// Maximum total length of the lists that one transaction appends to: each of them is copied.
+/// Maximum total length of the lists that one transaction appends to. A list is copied if a snapshot or
+/// an answer still refers to it.
 pub(crate) const APPEND_LEN_MAX: usize = 64 << 20;
 
 /// The key in group 0 of an unfinished change of the members. It is empty, so no client can name it.

@@ -183,6 +183,24 @@ fn a_list_cannot_grow_beyond_its_limit() {
 }
 
 #[test]
+fn appends_to_a_long_list_do_not_copy_it() {
+    let mut driver = Driver::default();
+    driver.run(put("l", &format!("[{:?}]", "x".repeat(100_000))));
+    let mut places = Vec::new();
+    for _ in 0..100 {
+        driver.run(Operation::Txn(vec![op("l", Action::Append(json("1")))]));
+        places.push(driver.state.get(b"l").unwrap().value.bytes().as_ptr());
+    }
+    // It moves out of its log entry, and once more when its buffer doubles.
+    places.dedup();
+    assert!(places.len() <= 2, "{places:?}");
+    assert_eq!(
+        driver.state.size_bytes(),
+        round_trip(&driver.state).size_bytes()
+    );
+}
+
+#[test]
 fn pages_of_several_groups_leave_out_no_key() {
     let mut groups = [Driver::default(), Driver::default()];
     let keys: Vec<Bytes> = (0..30).map(|key| format!("{key:02}").into()).collect();
@@ -194,10 +212,10 @@ fn pages_of_several_groups_leave_out_no_key() {
             value: Value::Raw(vec![b'x'; len].into()),
         });
     }
+    let states = groups.map(|group| group.state);
     let (mut found, mut after) = (Vec::new(), None);
     loop {
-        let page_of = |group: &Driver| group.state.range(b"", after.as_deref(), 10);
-        let page = page_of(&groups[0]).merge(page_of(&groups[1]), 10);
+        let page = Page::of(&states, b"", after.as_deref(), 10);
         assert!(page.len() <= ANSWER_LEN_MAX);
         found.extend(page.items.into_iter().map(|(key, _)| key));
         after = found.last().cloned();
@@ -489,7 +507,7 @@ proptest! {
                 }
                 Plain::Range(after, limit) => {
                     let after = name(after);
-                    let page = driver.state.range(b"even/", Some(&after), limit);
+                    let page = Page::of(&[driver.state.clone()], b"even/", Some(&after), limit);
                     let mut all = reference.keys()
                         .filter(|key| key.starts_with(b"even/") && **key > after);
                     let wanted: Vec<_> = all.by_ref().take(limit).cloned().collect();

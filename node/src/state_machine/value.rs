@@ -17,6 +17,7 @@ pub(crate) enum Value {
 
 impl Value {
     pub(crate) const NULL: Value = Value::Json(Bytes::from_static(b"null"));
+    pub(super) const EMPTY_LIST: Value = Value::Json(Bytes::from_static(b"[]"));
 
     /// Returns `None` for `null`, which stands for an absent key in requests.
     pub(crate) fn unless_null(self) -> Option<Value> {
@@ -77,33 +78,43 @@ impl Value {
         std::str::from_utf8(self.bytes()).ok()?.parse().ok()
     }
 
-    /// Appends an element to a list. Returns `None` if the value is not a list. The list grows in
-    /// place if nothing else refers to it, so that appending many elements takes linear time.
-    pub(crate) fn appended(self, element: &Value) -> Option<Value> {
-        let Value::Json(list) = self else { return None };
-        if !list.starts_with(b"[") || !list.ends_with(b"]") {
-            return None;
-        }
-        let quoted;
-        let element = match element {
-            Value::Json(text) => text.as_ref(),
+    pub(super) fn is_list(&self) -> bool {
+        matches!(self, Value::Json(text) if text.starts_with(b"[") && text.ends_with(b"]"))
+    }
+
+    /// The text of the value as an element of a list.
+    pub(super) fn into_element(self) -> Bytes {
+        match self {
+            Value::Json(text) => text,
             Value::Raw(raw) => {
-                quoted = serde_json::to_vec(&String::from_utf8_lossy(raw)).unwrap_or_default();
-                quoted.as_slice()
+                let quoted = serde_json::to_vec(&String::from_utf8_lossy(&raw));
+                quoted.expect("a string has a JSON form").into()
             }
-        };
+        }
+    }
+
+    /// Appends elements to a list. It grows in place if nothing else refers to it, so that an append
+    /// takes no longer for a long list.
+    pub(super) fn appended(self, elements: &[Bytes]) -> Value {
+        if elements.is_empty() {
+            return self;
+        }
+        let (Value::Json(list) | Value::Raw(list)) = self;
+        let added: usize = elements.iter().map(|element| element.len() + 1).sum();
         let mut text = list.try_into_mut().unwrap_or_else(|shared| {
-            let mut copy = BytesMut::with_capacity(shared.len() + element.len() + 1);
+            let mut copy = BytesMut::with_capacity(shared.len() + added);
             copy.extend_from_slice(&shared);
             copy
         });
         text.truncate(text.len() - 1);
-        if text.len() > 1 {
-            text.extend_from_slice(b",");
+        for element in elements {
+            if text.len() > 1 {
+                text.extend_from_slice(b",");
+            }
+            text.extend_from_slice(element);
         }
-        text.extend_from_slice(element);
         text.extend_from_slice(b"]");
-        Some(Value::Json(text.freeze()))
+        Value::Json(text.freeze())
     }
 }
 
@@ -132,15 +143,16 @@ mod tests {
 
     #[test]
     fn an_element_is_appended_to_lists_only() {
-        let one = json("[]").appended(&json("1")).unwrap();
+        let one = json("[]").appended(&["1".into()]);
         assert_eq!(one, json("[1]"));
         assert_eq!(
-            one.clone().appended(&json("{\"x\":[]}")).unwrap(),
-            json("[1,{\"x\":[]}]")
+            one.clone().appended(&["{\"x\":[]}".into(), "2".into()]),
+            json("[1,{\"x\":[]},2]")
         );
         assert_eq!(one, json("[1]"), "a shared list does not change");
-        assert_eq!(json("\"]\"").appended(&json("1")), None);
-        assert_eq!(Value::Raw("[]".into()).appended(&json("1")), None);
+        assert!(one.is_list());
+        assert!(!json("\"]\"").is_list());
+        assert!(!Value::Raw("[]".into()).is_list());
     }
 
     #[test]
