@@ -7,7 +7,7 @@ use super::peer_request::{PeerRequest, encode_response};
 use super::{GroupId, Groups};
 use crate::encoding::copy_commands;
 use crate::lineage::Lineage;
-use crate::state_machine::SHARED_LEN_MIN;
+use crate::state_machine::{COMMANDS_VERSION, SHARED_LEN_MIN};
 use crate::storage::Commits;
 use crate::transport::{Receiver, Reply, Request, Response};
 
@@ -69,7 +69,9 @@ impl Inbox {
                     .collect();
                 Some(encode_response(&Ok((wiped, commits))))
             }
-            PeerRequest::GetIncarnation => Some(encode_response(&Ok(self.incarnation))),
+            PeerRequest::GetIncarnation => {
+                Some(encode_response(&Ok((self.incarnation, COMMANDS_VERSION))))
+            }
             PeerRequest::Propose(_)
             | PeerRequest::Admin(_)
             | PeerRequest::PrepareLineage(_)

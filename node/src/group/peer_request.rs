@@ -22,7 +22,8 @@ pub(crate) enum PeerRequest {
     IsWiped {
         incarnation: u64,
     },
-    /// Returns the incarnation of the receiver's data directory.
+    /// Returns the incarnation of the receiver's data directory, followed by its
+    /// [`COMMANDS_VERSION`](crate::state_machine::COMMANDS_VERSION) if it is newer than version 0.4.0.
     GetIncarnation,
     /// Promises to take this lineage, unless the receiver has promised another one. Returns the
     /// promised one. Nodes up to version 0.2 do not answer.

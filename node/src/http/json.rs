@@ -62,7 +62,9 @@ pub(crate) fn answer(answer: &Answer) -> Bytes {
         Outcome::Held { token, ttl_ms } => {
             format!("{{\"index\":{index},\"token\":{token},\"ttl_ms\":{ttl_ms}}}")
         }
-        Outcome::Released | Outcome::Registered => format!("{{\"index\":{index}}}"),
+        Outcome::Released | Outcome::Registered | Outcome::Trimmed => {
+            format!("{{\"index\":{index}}}")
+        }
         Outcome::Session { id } => format!("{{\"session\":{id},\"index\":{index}}}"),
         Outcome::Committed(_) | Outcome::Refused(_) => {
             unreachable!("transactions and refusals have responses of their own")

@@ -3,10 +3,12 @@
 mod disk_loss;
 mod founding;
 mod restore;
+mod session_limit;
 mod tls;
 mod user;
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::{Context, anyhow, bail};
@@ -14,7 +16,7 @@ use raft::Restored;
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 
 use crate::bugs::Bug;
 use crate::config::Config;
@@ -30,8 +32,8 @@ pub(crate) use founding::format;
 #[derive(Debug)]
 pub(crate) struct Server {
     engine: JoinHandle<anyhow::Result<()>>,
-    registration: JoinHandle<()>,
-    member_changes: JoinHandle<()>,
+    /// Tasks that propose commands of their own.
+    chores: JoinSet<()>,
     http: JoinHandle<()>,
     stop_engine: watch::Sender<bool>,
     stop_http: watch::Sender<bool>,
@@ -117,9 +119,7 @@ impl Server {
             engine_stopped,
         ));
         let rebuilding = is_rebuilding.then(|| config.data.clone());
-        let registration = disk_loss::register(Arc::clone(&router), rebuilding);
-        let registration = tokio::spawn(registration);
-        let member_changes = tokio::spawn(membership::carry_out_changes(Arc::clone(&router)));
+        let chores = start_chores(&router, rebuilding);
 
         let api = Arc::new(Api {
             router,
@@ -142,8 +142,7 @@ impl Server {
         tracing::info!(http = %address, peer = %config.peer, "serving");
         Ok(Server {
             engine,
-            registration,
-            member_changes,
+            chores,
             http: tokio::spawn(http),
             stop_engine,
             stop_http,
@@ -167,14 +166,21 @@ impl Server {
         tracing::info!("stopping");
         self.stop_engine.send_replace(true);
         self.engine.await??;
-        self.registration.abort();
-        self.member_changes.abort();
+        drop(self.chores);
         self.stop_http.send_replace(true);
         let _ = self.http.await;
         let wal = self.wal;
         tokio::task::spawn_blocking(move || wal.close()).await?;
         Ok(())
     }
+}
+
+fn start_chores(router: &Arc<Router>, rebuilding: Option<PathBuf>) -> JoinSet<()> {
+    let mut chores = JoinSet::new();
+    chores.spawn(disk_loss::register(Arc::clone(router), rebuilding));
+    chores.spawn(membership::carry_out_changes(Arc::clone(router)));
+    chores.spawn(session_limit::enforce(Arc::clone(router)));
+    chores
 }
 
 /// The name that peers must share. It includes the number of groups, which decides where a key is.

@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use super::value::Value;
 
+/// Grows with each new kind of [`Operation`], which a node proposes only if its peers know it.
+pub(crate) const COMMANDS_VERSION: u32 = 1;
 /// Length of the replicated time at the start of a command.
 const TIME_LEN: usize = 8;
 /// From this length on, the value of a put shares its memory with the log entry. So a command of
@@ -82,6 +84,10 @@ pub(crate) enum Operation {
         /// Accept the incarnation although the member is registered with another one.
         readmit: bool,
     },
+    /// Forgets the longest answers in sessions, until the rest holds at most this many bytes.
+    TrimSessions {
+        bytes_max: u64,
+    },
 }
 
 /// Condition of a compare-and-set.
@@ -151,6 +157,8 @@ pub(crate) enum Outcome {
     Registered,
     /// Nothing was changed.
     Refused(Refusal),
+    /// The sessions were trimmed.
+    Trimmed,
 }
 
 impl Outcome {
@@ -162,6 +170,32 @@ impl Outcome {
             Outcome::Refused(Refusal::Mismatch { actual, .. }) => len(actual),
             _ => 0,
         }
+    }
+
+    /// The bytes that the outcome holds besides its fixed size. The same on every platform.
+    pub(super) fn held_bytes(&self) -> u64 {
+        /// The memory of one result of a transaction, without its value.
+        const RESULT_LEN: usize = 40;
+        let others = match self {
+            Outcome::Committed(results) => RESULT_LEN * results.len(),
+            Outcome::Refused(
+                Refusal::Mismatch { key, .. }
+                | Refusal::WrongKind { key, .. }
+                | Refusal::ListTooLong { key },
+            ) => key.len(),
+            Outcome::Refused(Refusal::LeaseHeld { owner, .. }) => owner.len(),
+            _ => 0,
+        };
+        (self.values_len() + others) as u64
+    }
+
+    pub(super) fn values_mut(&mut self) -> impl Iterator<Item = &mut Value> {
+        let values = match self {
+            Outcome::Committed(results) => results.as_mut_slice(),
+            Outcome::Refused(Refusal::Mismatch { actual, .. }) => std::slice::from_mut(actual),
+            _ => &mut [],
+        };
+        values.iter_mut().flatten()
     }
 }
 

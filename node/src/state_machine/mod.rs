@@ -23,8 +23,8 @@ use raft::{Index, NodeId, Term};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use command::{
-    Action, Answer, Command, Expect, Kind, MicroOp, Operation, Outcome, Refusal, RequestId,
-    SHARED_LEN_MIN, set_time,
+    Action, Answer, COMMANDS_VERSION, Command, Expect, Kind, MicroOp, Operation, Outcome, Refusal,
+    RequestId, SHARED_LEN_MIN, set_time,
 };
 pub(crate) use kv::Page;
 pub(crate) use value::Value;
@@ -93,7 +93,12 @@ impl State {
     pub(crate) fn snapshot_bytes(&self) -> u64 {
         /// For the lengths and the revision.
         const RECORD_OVERHEAD: u64 = 16;
-        self.size_bytes + RECORD_OVERHEAD * self.records.len() as u64
+        self.size_bytes + RECORD_OVERHEAD * self.records.len() as u64 + self.session_bytes()
+    }
+
+    /// The bytes that the answers in sessions hold, besides their fixed size.
+    pub(crate) fn session_bytes(&self) -> u64 {
+        self.sessions.held_bytes
     }
 
     pub(crate) fn keys(&self) -> usize {
@@ -119,7 +124,7 @@ impl State {
         // The new history has its own members.
         self.delete(&Bytes::from_static(CHANGE_KEY));
         self.revision = index;
-        self.sessions.open.clear();
+        self.sessions.close_all();
         update_all(&mut self.records, |record| record.revision = index);
         // A lease still keeps others out until it expires.
         update_all(&mut self.leases, |lease| lease.token = index);
@@ -185,6 +190,10 @@ impl State {
             Operation::Release { name, owner, token } => self.release(&name, &owner, token),
             Operation::OpenSession { id } => self.sessions.open(id.unwrap_or(index), self.clock_ms),
             Operation::TouchSession { id } => self.sessions.touch(id, self.clock_ms),
+            Operation::TrimSessions { bytes_max } => {
+                self.sessions.trim(bytes_max);
+                Outcome::Trimmed
+            }
             Operation::Register {
                 node,
                 incarnation,

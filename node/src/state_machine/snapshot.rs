@@ -3,7 +3,7 @@
 //! The format is a header, and for each table its length and length-prefixed records in key order.
 //! So only a few records are in memory besides the state itself. Checksums are added by `storage`.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::fmt::Write as _;
 use std::io::{self, Read, Write};
 use std::ops::Range;
@@ -16,7 +16,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::State;
-use super::session::Sessions;
+use super::session::{Session, Sessions};
 
 /// Version of the format. Older versions remain readable.
 const VERSION: u32 = 1;
@@ -88,11 +88,7 @@ impl State {
             return Err(SnapshotError::Newer(version));
         }
         let (applied, clock_ms, revision) = read_record(input)?;
-        let cleaned_ms = read_record(input)?;
-        let sessions = Sessions {
-            cleaned_ms,
-            open: read_map(input)?,
-        };
+        let sessions = read_sessions(input)?;
         let incarnations = read_map(input)?;
         let leases = read_map(input)?;
         let records: OrdMap<super::Key, super::Record> = read_map(input)?;
@@ -135,6 +131,20 @@ fn write_map<K: Serialize + Ord, V: Serialize>(
     out.write_all(&(map.len() as u64).to_le_bytes())?;
     map.iter()
         .try_for_each(|entry| write_record(out, scratch, &entry))
+}
+
+fn read_sessions(input: &mut impl Read) -> Result<Sessions, SnapshotError> {
+    let mut sessions = Sessions {
+        cleaned_ms: read_record(input)?,
+        ..Sessions::default()
+    };
+    let mut values = BTreeSet::new();
+    for _ in 0..u64::from_le_bytes(read_array(input)?) {
+        let (id, mut session): (u64, Session) = read_record(input)?;
+        session.share_values(&mut values);
+        sessions.insert(id, session);
+    }
+    Ok(sessions)
 }
 
 /// Decodes a long table on several threads, because most of the time goes to the page faults of its

@@ -61,3 +61,39 @@ async fn a_session_is_valid_in_every_group() {
         .await;
     assert_eq!(status, 200);
 }
+
+#[tokio::test]
+async fn the_answers_in_sessions_are_limited_in_bytes() {
+    let cluster = Cluster::start(2, &[]).await;
+    cluster.put(1, "long", "x".repeat(60_000)).await;
+    let body = json!({"ops": [{"f": "r", "key": "long"}]});
+    let read = async |session: &Json, sequence| {
+        let headers = in_session(session, sequence);
+        cluster
+            .try_send(1, "POST", "/txn", Some(body.clone()), &headers)
+            .await
+            .unwrap()
+    };
+    // Together, the answers have 19 MB.
+    let mut sessions = Vec::new();
+    for _ in 0..10 {
+        let session = cluster.retry(1, "POST", "/sessions", None).await["session"].clone();
+        for sequence in 1..=32 {
+            eventually("a read", async || {
+                (read(&session, sequence).await.0 == 200).then_some(())
+            })
+            .await;
+        }
+        sessions.push(session);
+    }
+
+    eventually("the oldest answer is forgotten", async || {
+        let (_, answer) = read(&sessions[0], 1).await;
+        (answer["error"]["code"] == "sequence_forgotten").then_some(())
+    })
+    .await;
+    eventually("the latest is kept", async || {
+        (read(&sessions[9], 32).await.0 == 200).then_some(())
+    })
+    .await;
+}

@@ -1,5 +1,7 @@
 //! Tests of the state machine, partly against a plain map as reference implementation.
 
+mod sessions;
+
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
@@ -224,58 +226,6 @@ fn pages_of_several_groups_leave_out_no_key() {
         }
     }
     assert_eq!(found, keys);
-}
-
-#[test]
-fn a_retry_in_a_session_takes_effect_once_even_across_a_snapshot() {
-    let mut driver = Driver::default();
-    let opened = driver.run(Operation::OpenSession { id: None });
-    assert_eq!(opened, Outcome::Session { id: 1 });
-    let add = || Operation::Txn(vec![op("n", Action::Add(1))]);
-    let first = driver.in_session(5, (1, 1), add());
-    driver.state = round_trip(&driver.state);
-    assert_eq!(
-        driver.in_session(6, (1, 1), add()),
-        first,
-        "the retry gets the first answer"
-    );
-    assert_eq!(driver.state.get(b"n").unwrap().value, json("1"));
-    let later = driver.in_session(7, (1, 2), add());
-    assert_eq!(later.outcome, Outcome::Committed(vec![Some(json("2"))]));
-}
-
-#[test]
-fn an_expired_session_refuses_retries() {
-    let mut driver = Driver::default();
-    driver.run(Operation::OpenSession { id: Some(9) });
-    driver.in_session(10, (9, 1), put("k", "1"));
-    let late = driver.in_session(10 + TTL_MS, (9, 1), put("k", "2"));
-    assert_eq!(late.outcome, Outcome::Refused(Refusal::SessionExpired));
-    assert_eq!(driver.state.get(b"k").unwrap().value, json("1"));
-}
-
-#[test]
-fn a_retry_whose_answer_was_dropped_is_refused() {
-    let mut driver = Driver::default();
-    driver.run(Operation::OpenSession { id: Some(9) });
-    for sequence in 1..=40 {
-        driver.in_session(1, (9, sequence), put("k", "1"));
-    }
-    let old = driver.in_session(1, (9, 3), put("k", "2"));
-    assert_eq!(old.outcome, Outcome::Refused(Refusal::SequenceForgotten));
-}
-
-#[test]
-fn a_retry_whose_answer_was_long_is_refused() {
-    let mut driver = Driver::default();
-    driver.run(Operation::OpenSession { id: Some(9) });
-    driver.run(put("long", &format!("\"{}\"", "x".repeat(100_000))));
-    let read = || Operation::Txn(vec![op("n", Action::Add(1)), op("long", Action::Read)]);
-    let first = driver.in_session(1, (9, 1), read());
-    assert!(matches!(first.outcome, Outcome::Committed(_)));
-    let retry = driver.in_session(2, (9, 1), read());
-    assert_eq!(retry.outcome, Outcome::Refused(Refusal::SequenceForgotten));
-    assert_eq!(driver.state.get(b"n").unwrap().value, json("1"));
 }
 
 #[test]
