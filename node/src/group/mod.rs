@@ -158,7 +158,7 @@ pub(crate) enum Failure {
     Transferring,
     #[error("too many requests are waiting; try again later")]
     Overloaded,
-    #[error("the disk is full: writes are rejected until there is space")]
+    #[error("the disk is full: writes are rejected until there is space; deletions are accepted")]
     DiskFull,
     #[error("the node is stopping")]
     Stopping,

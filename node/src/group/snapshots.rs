@@ -39,6 +39,10 @@ const TRANSFERS_MAX: usize = 4;
 struct GroupSnapshots {
     /// Index of the latest snapshot, written or installed.
     index: Index,
+    /// Approximate length of that snapshot.
+    bytes: u64,
+    /// Approximate length of the snapshot being written.
+    next_bytes: u64,
     /// Size of the entries that the log keeps only for followers that are catching up.
     retained_bytes: usize,
     writing: bool,
@@ -83,6 +87,7 @@ impl Snapshotter {
     ) -> Snapshotter {
         let group = |replica: &Replica| GroupSnapshots {
             index: replica.raft.status().snapshot,
+            bytes: replica.shared.state.read().snapshot_bytes(),
             postponed_to: replica.raft.status().last,
             ..GroupSnapshots::default()
         };
@@ -145,6 +150,7 @@ impl Snapshotter {
             return;
         };
         self.groups[group as usize].writing = true;
+        self.groups[group as usize].next_bytes = state.snapshot_bytes();
         let (files, events) = (self.files.clone(), self.events.clone());
         let writers = Arc::clone(&self.writers);
         let writing = async move {
@@ -194,6 +200,7 @@ impl Snapshotter {
         // A snapshot from the leader may have been installed in the meantime.
         if meta.index > group.index {
             group.index = meta.index;
+            group.bytes = group.next_bytes;
             // With several threads, the event that reports these entries may arrive later.
             replica.raft.applied(meta.index);
             self.compact(replica, meta.clone());
@@ -232,6 +239,53 @@ impl Snapshotter {
         self.wal.append(group, append, move || {
             let _ = events.send((group, Event::SnapshotRecorded(index)));
         });
+    }
+
+    // --- disk space -------------------------------------------------------------------------
+
+    pub(super) fn is_writing(&self) -> bool {
+        self.groups.iter().any(|group| group.writing)
+    }
+
+    /// The free space that it takes to give every group a new snapshot, without the ones being
+    /// written. An old snapshot is deleted only after the new one is complete.
+    pub(super) fn space_needed(&self, replicas: &[Replica]) -> u64 {
+        let mut growth = 0;
+        let mut overlaps = Vec::new();
+        for (group, replica) in self.groups.iter().zip(replicas) {
+            if !group.writing {
+                let next_bytes = replica.shared.state.read().snapshot_bytes();
+                growth += next_bytes.saturating_sub(group.bytes);
+                overlaps.push(next_bytes.min(group.bytes));
+            }
+        }
+        overlaps.sort_unstable();
+        growth + overlaps.iter().rev().take(WRITERS_MAX).sum::<u64>()
+    }
+
+    /// Writes new snapshots if they fit, and if deleted and overwritten values take enough space to
+    /// be worth it. All groups take part, because any of them can keep a segment of the log in use.
+    pub(super) fn reclaim_space(&mut self, replicas: &[Replica], available: u64) {
+        /// The state is written again for no less than this fraction of its size.
+        const GAIN_DIVISOR: u64 = 16;
+        let mut live = 0;
+        let mut stored = 0;
+        let mut outdated = Vec::new();
+        for (group, replica) in self.groups.iter().zip(replicas) {
+            let state = replica.shared.state.read();
+            live += state.snapshot_bytes();
+            stored += group.bytes + replica.raft.log_bytes_from(group.index + 1) as u64;
+            if state.applied() > group.index {
+                outdated.push(replica);
+            }
+        }
+
+        let is_worthwhile = stored > live + live / GAIN_DIVISOR;
+        if is_worthwhile && !self.is_writing() && self.space_needed(replicas) < available {
+            for replica in outdated {
+                self.write(replica);
+            }
+        }
     }
 
     // --- sending ----------------------------------------------------------------------------
@@ -311,6 +365,11 @@ impl Snapshotter {
             });
             let _ = events.send((group, Event::SnapshotLoaded(Box::new(state))));
         });
+    }
+
+    /// Records that the group's state is now that of a received snapshot.
+    pub(super) fn installed(&mut self, replica: &Replica) {
+        self.groups[replica.id as usize].bytes = replica.shared.state.read().snapshot_bytes();
     }
 
     /// Deletes the snapshots before `index` in the background.

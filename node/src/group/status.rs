@@ -34,7 +34,7 @@ pub(crate) struct NodeStatus {
     pub(crate) uptime_ms: u64,
     /// Size of the data directory.
     pub(crate) disk_bytes: u64,
-    /// True while the log cannot grow.
+    /// True while the node refuses writes for lack of space.
     pub(crate) disk_full: bool,
 }
 

@@ -8,6 +8,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use raft::{Index, NodeId, Term};
 use serde::{Deserialize, Serialize};
 
+use super::CHANGE_KEY;
 use super::value::Value;
 
 /// Grows with each new kind of [`Operation`], which a node proposes only if its peers know it.
@@ -88,6 +89,26 @@ pub(crate) enum Operation {
     TrimSessions {
         bytes_max: u64,
     },
+}
+
+impl Operation {
+    /// True if the operation only removes data, or is part of moving the cluster to larger disks.
+    pub(crate) fn helps_a_full_disk(&self) -> bool {
+        match self {
+            Operation::Delete { .. }
+            | Operation::Release { .. }
+            | Operation::TrimSessions { .. }
+            | Operation::Register { .. } => true,
+            Operation::Cas { key, value, .. } => value.is_none() || key == CHANGE_KEY,
+            Operation::Txn(ops) => {
+                let deletes =
+                    |op: &MicroOp| op.action == Action::Write(None) || op.key == CHANGE_KEY;
+                let looks = |op: &MicroOp| matches!(op.action, Action::Read | Action::Compare(_));
+                ops.iter().any(deletes) && ops.iter().all(|op| deletes(op) || looks(op))
+            }
+            _ => false,
+        }
+    }
 }
 
 /// Condition of a compare-and-set.

@@ -1,5 +1,6 @@
 //! Full and failing disks.
 
+use std::collections::VecDeque;
 use std::io::Write;
 use std::process::Command;
 
@@ -59,6 +60,43 @@ async fn a_full_disk_rejects_writes_definitely_until_there_is_space() {
     run_in_namespace(&cluster, 1, r#"mount -o remount,size=100m "$DATA""#);
     cluster.put(1, "k", 2).await;
     assert_eq!(cluster.get(1, "k").await, Some(json!(2)));
+}
+
+#[tokio::test]
+async fn a_full_disk_is_freed_by_deleting_again_and_again() {
+    if !rustix::process::geteuid().is_root() {
+        return skip("full disk: mounting one requires root");
+    }
+    for groups in ["--groups=1", "--groups=5"] {
+        let mut cluster = Cluster::new(1, &[groups, "--segment-bytes=1048576"]);
+        cluster.wrapper = with_own_disk(SMALL_DISK);
+        cluster.start_node(1);
+        cluster.retry(1, "GET", "/ready", None).await;
+        let value = json!("x".repeat(100_000));
+        let mut stored = VecDeque::new();
+
+        // In all, this writes more than the disk holds.
+        let mut keys = (0..).map(|number| format!("k{number}"));
+        for _ in 0..6 {
+            for key in keys.by_ref() {
+                let answer = cluster.put_once(1, &key, value.clone()).await;
+                if answer.1["error"]["code"] == "disk_full" {
+                    break;
+                }
+                stored.push_back(key);
+            }
+            for key in stored.drain(..stored.len() / 2) {
+                cluster
+                    .retry(1, "DELETE", &format!("/kv/{key}"), None)
+                    .await;
+            }
+            for key in keys.by_ref().take(30) {
+                cluster.put(1, &key, value.clone()).await;
+                stored.push_back(key);
+            }
+        }
+        assert_eq!(cluster.get(1, &stored[0]).await, Some(value));
+    }
 }
 
 #[tokio::test]

@@ -242,7 +242,7 @@ impl Engine {
             membership: self.members_summary(),
             uptime_ms: self.started.elapsed().as_millis() as u64,
             disk_bytes: self.disk_bytes.load(Ordering::Relaxed),
-            disk_full: self.wal.is_full(),
+            disk_full: self.is_disk_full(),
             groups,
         }
     }

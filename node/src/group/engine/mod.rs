@@ -3,6 +3,7 @@
 mod maintenance;
 mod naming;
 mod requests;
+mod space;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::MissedTickBehavior;
 
 use self::naming::Naming;
+use self::space::Space;
 use super::apply::{self, Work};
 use super::completions::Completions;
 use super::event::Event;
@@ -85,6 +87,7 @@ pub(crate) struct Engine {
     round_trips: Option<(watch::Receiver<Duration>, Ticks)>,
     warnings: Warnings,
     disk_stalled: bool,
+    space: Space,
     /// Size of the data directory, measured in the background.
     disk_bytes: Arc<AtomicU64>,
     started: Instant,
@@ -152,6 +155,7 @@ impl Engine {
             round_trips,
             warnings: Warnings::default(),
             disk_stalled: false,
+            space: Space::default(),
             disk_bytes: Arc::default(),
             started: now,
             last_tick: now,
@@ -302,6 +306,7 @@ impl Engine {
         if self.ticks.is_multiple_of(MEASURE_DISK_TICKS) {
             self.measure_disk_usage();
         }
+        self.watch_space();
         self.ticks += 1;
         if self.ticks.is_multiple_of(MAINTENANCE_TICKS) {
             self.replicas.iter_mut().for_each(Replica::drop_closed);
@@ -400,6 +405,7 @@ impl Engine {
                 replica.applied(index, clock_ms);
                 self.restore_vote(group);
                 self.update_addresses(at);
+                self.snapshots.installed(&self.replicas[at]);
             }
             Event::SnapshotWritten(meta) => self.snapshots.written(&mut self.replicas[at], meta),
             Event::SnapshotRecorded(index) => self.snapshots.prune(group, index),
@@ -459,6 +465,7 @@ impl Engine {
                 .entries
                 .iter()
                 .any(|entry| matches!(entry.payload, Payload::Configuration(_)));
+            self.space.written_bytes += write.entries.iter().map(entry_len).sum::<usize>() as u64;
             let last_index = write.entries.last().map(|entry| entry.index);
             let synced_index = Arc::clone(&self.replicas[at].synced_index);
             let append = Append {

@@ -81,7 +81,11 @@ impl Engine {
     }
 
     fn propose(&mut self, group: GroupId, command: BytesMut, waiter: Waiter<Answer>) {
-        if self.wal.is_full() {
+        let needs_space = || {
+            !Command::decode(&command)
+                .is_ok_and(|(_, command)| command.operation.helps_a_full_disk())
+        };
+        if self.is_disk_full() && needs_space() {
             waiter.answer(Err(Failure::DiskFull));
         } else if command.len() > self.wal.command_len_max() {
             let reason = "the command is too large for a log entry";

@@ -175,6 +175,13 @@ impl Wal {
         self.shared.flags.full.load(Ordering::Relaxed)
     }
 
+    /// While this is set, the log keeps no spare segments, and deletes old ones after each snapshot.
+    pub(crate) fn set_frugal(&self, is_frugal: bool) {
+        self.shared.flags.frugal.store(is_frugal, Ordering::Relaxed);
+        // Wakes the log's thread.
+        self.append(0, Append::default(), || {});
+    }
+
     /// Duration of the write in progress.
     pub(crate) fn stalled_for(&self) -> Duration {
         match self.shared.busy_since_us.load(Ordering::Relaxed) {

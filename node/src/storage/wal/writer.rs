@@ -44,6 +44,8 @@ const BUFFER_LEN_MAX: usize = 4 << 20;
 pub(crate) struct Flags {
     /// Set by the writer while there is no space for another segment.
     pub(super) full: AtomicBool,
+    /// The disk is nearly full, so the writer gives back all the space that it can.
+    pub(super) frugal: AtomicBool,
     /// The log is closing, so the writer must not wait for space.
     pub(super) closing: AtomicBool,
 }
@@ -181,7 +183,8 @@ impl Writer {
         let before = matches!(record, Record::Snapshot(_)).then(|| self.records.len());
         self.records.add(group, record, self.active.sequence);
         let freed = before.map_or(0, |len| len.saturating_sub(self.records.len()));
-        if freed >= CLEAN_SEGMENTS_MIN as u64 * self.segment_len {
+        let is_urgent = before.is_some() && self.is_frugal();
+        if is_urgent || freed >= CLEAN_SEGMENTS_MIN as u64 * self.segment_len {
             let needed = self.records.oldest_entry_segment();
             let last = needed.unwrap_or(self.active.sequence) - 1;
             self.cleaning = self.cleaning.max(Some(last));
@@ -192,6 +195,11 @@ impl Writer {
     /// to the end of the log. Returns true if there is more to do.
     pub(crate) fn clean(&mut self) -> Result<bool, StorageError> {
         self.poll_preparer(Duration::ZERO)?;
+        while self.is_frugal()
+            && let Some(spare) = self.spares.pop()
+        {
+            fs::remove_file(&spare).map_err(|e| StorageError::io("delete", &spare, e))?;
+        }
         let Some(last) = self.cleaning else {
             return Ok(false);
         };
@@ -219,6 +227,10 @@ impl Writer {
     /// Number of segments in use.
     pub(crate) fn segments(&self) -> usize {
         self.sealed.len() + 1
+    }
+
+    fn is_frugal(&self) -> bool {
+        self.flags.frugal.load(Ordering::Relaxed)
     }
 
     fn encoder(&mut self) -> BatchEncoder {
@@ -315,7 +327,7 @@ impl Writer {
         let end = oldest.min(self.sealed[0] + RECYCLE_SEGMENTS_MAX);
         while let Some(&sequence) = self.sealed.front().filter(|&&sequence| sequence < end) {
             let path = segment::path(&self.dir, sequence);
-            if self.spares.len() < SPARES_MAX {
+            if self.spares.len() < SPARES_MAX && !self.is_frugal() {
                 let spare = segment::spare_path(&self.dir, sequence);
                 fs::rename(&path, &spare).map_err(|e| StorageError::io("rename", &path, e))?;
                 self.spares.push(spare);
