@@ -10,7 +10,9 @@ mod simulator;
 
 use std::sync::{Mutex, OnceLock};
 
+use simulator::bandwidth::Bandwidth;
 use simulator::founding::{self, Mistake};
+use simulator::narrow_links;
 use simulator::{catch, run, try_run};
 
 fn env_number(name: &str) -> Option<u64> {
@@ -99,6 +101,41 @@ fn a_second_founding_and_a_merger_of_two_histories_are_detected() {
             "{mistake:?}"
         );
     }
+}
+
+#[test]
+fn invariants_hold_with_large_entries_and_slow_snapshots() {
+    let adjust = |setup: &mut simulator::setup::Setup| {
+        setup.padding_max = 4_000;
+        setup.keeps_needed_entries = true;
+        setup.bandwidth = Some(Bandwidth {
+            bytes_per_second: 200_000,
+            snapshot_bytes: 50_000,
+            has_one_queue: false,
+        });
+    };
+    let failures = in_parallel(1..=100, |seed| Some((seed, try_run(seed, &adjust).err()?)));
+    assert!(failures.is_empty(), "seeds and violations: {failures:#?}");
+}
+
+#[test]
+fn large_entries_cost_the_leadership_only_if_heartbeats_wait_behind_them() {
+    for seed in 1..=20 {
+        narrow_links::write_large_entries(seed, None);
+    }
+    let mistake = Some(narrow_links::Mistake::HeartbeatsBehindEntries);
+    let error = catch(|| narrow_links::write_large_entries(1, mistake)).unwrap_err();
+    assert!(error.starts_with("[the leader stays]"), "{error}");
+}
+
+#[test]
+fn a_follower_catches_up_during_writes_only_if_the_leader_keeps_its_entries() {
+    for seed in 1..=20 {
+        narrow_links::catch_up_during_writes(seed, None);
+    }
+    let mistake = Some(narrow_links::Mistake::NeededEntriesCompacted);
+    let error = catch(|| narrow_links::catch_up_during_writes(1, mistake)).unwrap_err();
+    assert!(error.starts_with("[followers catch up]"), "{error}");
 }
 
 #[test]

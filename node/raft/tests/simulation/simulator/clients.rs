@@ -215,7 +215,7 @@ impl Cluster {
             key: operation.key,
             action: operation.action,
         };
-        let padding = self.rng.random_range(0..200);
+        let padding = self.rng.random_range(0..self.setup.padding_max);
         if self.hosts[&node].disk.full_until_us > self.now_us {
             return self.attempt_failed(attempt);
         }

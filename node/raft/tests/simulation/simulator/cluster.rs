@@ -7,6 +7,7 @@ use raft::{Body, Config, Configuration, Message, NodeId, Raft};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use super::bandwidth::Queues;
 use super::clients::Clients;
 use super::disk::Disk;
 use super::event::{Event, Input};
@@ -33,6 +34,7 @@ pub(crate) struct Cluster {
     pub(crate) rng: ChaCha8Rng,
     pub(crate) hosts: Hosts,
     pub(crate) network: Network,
+    pub(crate) queues: Queues,
     pub(crate) invariants: Invariants,
     pub(crate) clients: Clients,
     pub(crate) setup: Setup,
@@ -54,6 +56,7 @@ impl Cluster {
             events_done: 0,
             hosts: BTreeMap::new(),
             network: Network::default(),
+            queues: Queues::default(),
             invariants: Invariants::new(setup.only),
             clients: Clients::new(CLIENTS),
             active: true,

@@ -1,5 +1,6 @@
 //! A deterministic simulation of a whole cluster. One seed decides everything that happens in it.
 
+pub(crate) mod bandwidth;
 pub(crate) mod clients;
 mod cluster;
 mod disk;
@@ -8,6 +9,7 @@ mod faults;
 pub(crate) mod founding;
 mod host;
 mod invariants;
+pub(crate) mod narrow_links;
 mod network;
 mod runtime;
 pub(crate) mod setup;

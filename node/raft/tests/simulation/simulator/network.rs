@@ -14,6 +14,8 @@ pub(crate) struct Network {
     loss_permille: u32,
     duplicate_permille: u32,
     delay_max_us: u64,
+    /// Every message has the maximum delay, so none overtakes another.
+    keeps_order: bool,
 }
 
 impl Default for Network {
@@ -24,11 +26,20 @@ impl Default for Network {
             loss_permille: 0,
             duplicate_permille: 0,
             delay_max_us: 2_000,
+            keeps_order: false,
         }
     }
 }
 
 impl Network {
+    /// A reliable network that does not reorder messages either.
+    pub(crate) fn in_order() -> Network {
+        Network {
+            keeps_order: true,
+            ..Network::default()
+        }
+    }
+
     /// The delay of each copy of a message that arrives; empty if it is lost.
     pub(crate) fn send(&self, from: NodeId, to: NodeId, rng: &mut ChaCha8Rng) -> Vec<u64> {
         if self.cut_links.contains(&(from, to)) || rng.random_range(0..1_000) < self.loss_permille {
@@ -44,7 +55,9 @@ impl Network {
 
     /// One message in twenty takes much longer than the others, which reorders them.
     fn delay_us(&self, rng: &mut ChaCha8Rng) -> u64 {
-        if rng.random_range(0..20) == 0 {
+        if self.keeps_order {
+            self.delay_max_us
+        } else if rng.random_range(0..20) == 0 {
             rng.random_range(100..self.delay_max_us * 20)
         } else {
             rng.random_range(100..self.delay_max_us)

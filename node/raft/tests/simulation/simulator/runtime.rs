@@ -3,6 +3,7 @@
 use raft::{Configuration, Entry, Envelope, NodeId, Payload, Ready, Term, Write};
 use rand::RngExt;
 
+use super::bandwidth::Bandwidth;
 use super::cluster::Cluster;
 use super::disk::{Job, Snapshot};
 use super::event::Input;
@@ -64,13 +65,17 @@ impl Cluster {
             return;
         }
         let generation = self.hosts[&from].disk.generation;
+        let queued_us = self.setup.bandwidth.map_or(0, |bandwidth| {
+            self.queues
+                .add(bandwidth, from, to, &message.body, self.now_us)
+        });
         for delay in self.network.send(from, to, &mut self.rng) {
             let input = Input::Message {
                 from,
                 generation,
                 message: message.clone(),
             };
-            self.schedule_input(delay, to, input);
+            self.schedule_input(queued_us + delay, to, input);
         }
     }
 
@@ -80,7 +85,7 @@ impl Cluster {
         let delays = self.network.send(from, to, &mut self.rng);
         match (snapshot, delays.first()) {
             (Some(snapshot), Some(delay)) if self.hosts.contains_key(&to) => {
-                let delay = delay * 5;
+                let delay = delay * 5 + self.setup.bandwidth.map_or(0, Bandwidth::snapshot_us);
                 self.schedule_input(delay, to, Input::Snapshot(from, term, Box::new(snapshot)));
                 // Only relevant if the receiver is down: otherwise it reports success earlier.
                 self.schedule_input(delay + 2_000_000, from, failed);
@@ -148,8 +153,10 @@ impl Cluster {
                     self.readmit_if_listed(node, &snapshot.meta.configuration);
                 }
                 Job::StoreSnapshot(snapshot, keep_from) => {
+                    let keeps_needed = self.setup.keeps_needed_entries;
                     let raft = &mut self.process_mut(node).raft;
-                    raft.compact(snapshot.meta, keep_from);
+                    let needed = raft.first_needed().filter(|_| keeps_needed);
+                    raft.compact(snapshot.meta, keep_from.min(needed.unwrap_or(keep_from)));
                 }
             }
         }

@@ -4,6 +4,7 @@ use raft::{Config, Configuration, Priority};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
+use super::bandwidth::Bandwidth;
 use super::faults::FaultWeights;
 use super::network::pick;
 
@@ -23,6 +24,12 @@ pub(crate) struct Setup {
     pub(crate) drift_percent: u64,
     /// The number of entries between two snapshots.
     pub(crate) snapshot_interval: u64,
+    /// A leader compacts no entries that its followers still need. Safety must not depend on it.
+    pub(crate) keeps_needed_entries: bool,
+    /// `None` if size costs no time.
+    pub(crate) bandwidth: Option<Bandwidth>,
+    /// Commands are padded with less than this many bytes.
+    pub(crate) padding_max: usize,
     pub(crate) faults: FaultWeights,
     /// After a pause, a node catches up on the ticks that it missed. Otherwise it invalidates its
     /// lease.
@@ -67,6 +74,9 @@ impl Setup {
             apply_max_us: *pick(rng, &[10, 500, 20_000]),
             drift_percent,
             snapshot_interval: *pick(rng, &[10, 50, 1_000]),
+            keeps_needed_entries: false,
+            bandwidth: None,
+            padding_max: 200,
             faults: FaultWeights::default(),
             catches_up: rng.random_range(0..2) == 0,
             only: None,
