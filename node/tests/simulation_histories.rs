@@ -65,11 +65,19 @@ fn histories_of_simulated_clusters_are_linearizable() {
         Some(seed) => seed..=seed,
         None => 1..=number("ORDEAL_SEEDS").unwrap_or(100),
     };
+    let count = seeds.clone().count();
+    let mut without_evidence = Vec::new();
     let mut operations = 0;
     for seed in seeds {
         let cluster = simulator::run(seed, &|_| {});
         let history = history(&cluster.clients.history);
         let report = check(&history, &Options::new(register::MODEL));
+        // The faults of a few seeds leave no quorum for long enough to write and to read.
+        let reason = report.reason.as_deref().unwrap_or_default();
+        if report.verdict == Verdict::Unknown && reason.starts_with("no evidence") {
+            without_evidence.push(seed);
+            continue;
+        }
         assert_eq!(
             report.verdict,
             Verdict::Valid,
@@ -78,6 +86,10 @@ fn histories_of_simulated_clusters_are_linearizable() {
         );
         operations += cluster.clients.succeeded();
     }
+    assert!(
+        without_evidence.len() <= count / 50,
+        "no evidence: {without_evidence:?}"
+    );
     assert!(operations > 0);
     println!("checked {operations} successful operations");
 }
