@@ -269,17 +269,20 @@ impl Snapshotter {
         /// The state is written again for no less than this fraction of its size.
         const GAIN_DIVISOR: u64 = 16;
         let mut live = 0;
-        let mut stored = 0;
+        let mut snapshot_bytes = 0;
+        let mut entry_bytes = 0;
         let mut outdated = Vec::new();
         for (group, replica) in self.groups.iter().zip(replicas) {
             let state = replica.shared.state.read();
             live += state.snapshot_bytes();
-            stored += group.bytes + replica.raft.log_bytes_from(group.index + 1) as u64;
+            snapshot_bytes += group.bytes;
+            entry_bytes += replica.raft.log_bytes_from(group.index + 1) as u64;
             if state.applied() > group.index {
                 outdated.push(replica);
             }
         }
 
+        let stored = snapshot_bytes + entry_bytes.max(self.wal.sealed_bytes());
         let is_worthwhile = stored > live + live / GAIN_DIVISOR;
         if is_worthwhile && !self.is_writing() && self.space_needed(replicas) < available {
             for replica in outdated {

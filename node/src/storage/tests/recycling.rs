@@ -2,6 +2,7 @@
 
 use super::*;
 use raft::Restored;
+use std::sync::atomic::Ordering;
 
 const SEGMENT_LEN: u64 = 16 << 10;
 
@@ -101,6 +102,25 @@ fn the_segments_that_a_snapshot_replaces_are_removed_in_steps_without_further_wr
     let restored = recover(dir.path()).expect("valid").restored;
     assert_eq!(restored[&0].hard_state, hard_state);
     assert_eq!(restored[&0].entries.len(), 30);
+}
+
+#[test]
+fn a_nearly_full_disk_gets_back_the_segments_that_an_earlier_snapshot_has_replaced() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut log = writer(dir.path(), SEGMENT_LEN, Arc::new(SkipSync));
+    let mut records = vec![(0, Record::HardState(voted(1, 1)))];
+    records.extend((1..=3).map(|index| (0, Record::Entries(vec![entry(index, 1, 11_000)]))));
+    records.push((0, Record::Snapshot(meta(3, 1))));
+    log.write(records).expect("written");
+    while log.clean().expect("cleaned") {}
+    assert_eq!(log.segments(), 3, "a short log is not worth cleaning");
+
+    log.flags.frugal.store(true, Ordering::Relaxed);
+    while log.clean().expect("cleaned") {}
+    drop(log);
+    assert_eq!(count(dir.path()), 2, "the active segment and the next");
+    let restored = recover(dir.path()).expect("valid").restored;
+    assert_eq!(restored[&0].hard_state, voted(1, 1));
 }
 
 #[test]

@@ -182,6 +182,11 @@ impl Wal {
         self.append(0, Append::default(), || {});
     }
 
+    /// The size of the segments that snapshots of all groups would free.
+    pub(crate) fn sealed_bytes(&self) -> u64 {
+        self.shared.flags.sealed_bytes.load(Ordering::Relaxed)
+    }
+
     /// Duration of the write in progress.
     pub(crate) fn stalled_for(&self) -> Duration {
         match self.shared.busy_since_us.load(Ordering::Relaxed) {

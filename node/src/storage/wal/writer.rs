@@ -19,7 +19,7 @@ use std::collections::VecDeque;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -45,7 +45,9 @@ pub(crate) struct Flags {
     /// Set by the writer while there is no space for another segment.
     pub(super) full: AtomicBool,
     /// The disk is nearly full, so the writer gives back all the space that it can.
-    pub(super) frugal: AtomicBool,
+    pub(in crate::storage) frugal: AtomicBool,
+    /// Set by the writer: the size of the segments before the one being written.
+    pub(super) sealed_bytes: AtomicU64,
     /// The log is closing, so the writer must not wait for space.
     pub(super) closing: AtomicBool,
 }
@@ -72,7 +74,8 @@ pub(crate) struct Writer {
     buffer: Vec<u8>,
     /// Live records up to this segment are being copied, so that their segments can be recycled.
     cleaning: Option<u64>,
-    pub(super) flags: Arc<Flags>,
+    was_frugal: bool,
+    pub(in crate::storage) flags: Arc<Flags>,
     pub(super) meters: Meters,
 }
 
@@ -137,6 +140,7 @@ impl Writer {
             records,
             buffer: Vec::new(),
             cleaning: None,
+            was_frugal: false,
             flags: Arc::default(),
             meters: Meters::new(),
         };
@@ -185,21 +189,35 @@ impl Writer {
         let freed = before.map_or(0, |len| len.saturating_sub(self.records.len()));
         let is_urgent = before.is_some() && self.is_frugal();
         if is_urgent || freed >= CLEAN_SEGMENTS_MIN as u64 * self.segment_len {
-            let needed = self.records.oldest_entry_segment();
-            let last = needed.unwrap_or(self.active.sequence) - 1;
-            self.cleaning = self.cleaning.max(Some(last));
+            self.clean_up_to_entries();
         }
+    }
+
+    /// Starts to clean all segments before the oldest that has a live entry.
+    fn clean_up_to_entries(&mut self) {
+        let needed = self.records.oldest_entry_segment();
+        let last = needed.unwrap_or(self.active.sequence) - 1;
+        self.cleaning = self.cleaning.max(Some(last));
+    }
+
+    /// Gives space back if the disk is nearly full.
+    fn economize(&mut self) -> Result<(), StorageError> {
+        let is_frugal = self.is_frugal();
+        if !std::mem::replace(&mut self.was_frugal, is_frugal) && is_frugal {
+            self.clean_up_to_entries();
+        }
+        while is_frugal && let Some(spare) = self.spares.pop() {
+            fs::remove_file(&spare).map_err(|e| StorageError::io("delete", &spare, e))?;
+        }
+        Ok(())
     }
 
     /// Does some of the work that keeps the log short: copies live records from the oldest segment
     /// to the end of the log. Returns true if there is more to do.
     pub(crate) fn clean(&mut self) -> Result<bool, StorageError> {
         self.poll_preparer(Duration::ZERO)?;
-        while self.is_frugal()
-            && let Some(spare) = self.spares.pop()
-        {
-            fs::remove_file(&spare).map_err(|e| StorageError::io("delete", &spare, e))?;
-        }
+        self.report_size();
+        self.economize()?;
         let Some(last) = self.cleaning else {
             return Ok(false);
         };
@@ -336,7 +354,15 @@ impl Writer {
             }
             self.sealed.pop_front();
         }
+        self.report_size();
         sync_dir(&self.dir)
+    }
+
+    fn report_size(&self) {
+        let sealed_bytes = self.sealed.len() as u64 * self.segment_len;
+        self.flags
+            .sealed_bytes
+            .store(sealed_bytes, Ordering::Relaxed);
     }
 
     /// Starts to clean the oldest segment if less than half of the log is live. Since this happens
