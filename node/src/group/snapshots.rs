@@ -222,7 +222,7 @@ impl Snapshotter {
         let state_bytes = replica.shared.state.read().snapshot_bytes() as usize;
         let retained_max = self.log_bytes_max + 2 * state_bytes;
         let needed = raft
-            .first_needed()
+            .first_needed(|peer| self.transport.is_connected(peer))
             .filter(|needed| *needed < usual_start && !self.abandons_followers);
         let keep_from = needed.map_or(usual_start, |needed| {
             needed.max(raft.tail_start(meta.index, u64::MAX, retained_max))

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde_json::{Value as Json, json};
+use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -51,11 +51,6 @@ async fn start_late_follower(cluster: &mut Cluster) {
         cluster.move_peer_address(id);
     }
     (1..=2).for_each(|id| cluster.start_node(id));
-    let is_silent = |status: &Json| status["groups"][0]["progress"][1]["active"] == false;
-    let leader = cluster.leader().await;
-    cluster
-        .wait_for_status(leader, "node 3 counts as down", is_silent)
-        .await;
     for number in 0..30 {
         cluster
             .put(1, &format!("k{number}"), "x".repeat(20_000))

@@ -91,12 +91,14 @@ impl Raft {
         }
     }
 
-    /// On a leader, the first entry that a responding peer may still need. Keep the log from there on
-    /// when you [`compact`](Self::compact) it, as far as memory allows. Otherwise a peer whose snapshot
-    /// takes longer than the time between two snapshots needs another one, and never catches up.
-    pub fn first_needed(&self) -> Option<Index> {
+    /// On a leader, the first entry that a connected, responding peer may still need.
+    ///
+    /// Keep the log from there on when you [`compact`](Self::compact) it, as far as memory allows.
+    /// Otherwise a peer whose snapshot takes longer than the time between two snapshots needs
+    /// another one, and never catches up.
+    pub fn first_needed(&self, is_connected: impl Fn(NodeId) -> bool) -> Option<Index> {
         match &self.role {
-            Role::Leader(leader) => leader.first_needed(&self.core),
+            Role::Leader(leader) => leader.first_needed(&self.core, is_connected),
             Role::Follower(_) | Role::Candidate(_) => None,
         }
     }

@@ -281,11 +281,15 @@ impl Leader {
     }
 
     /// See [`Raft::first_needed`](crate::Raft::first_needed).
-    pub(crate) fn first_needed(&self, core: &Core) -> Option<Index> {
+    pub(crate) fn first_needed(
+        &self,
+        core: &Core,
+        is_connected: impl Fn(NodeId) -> bool,
+    ) -> Option<Index> {
         let active = self
             .progress
             .iter()
-            .filter(|(id, _)| self.is_active(core, **id));
+            .filter(|(id, _)| self.is_active(core, **id) && is_connected(**id));
         let needed = active.map(|(_, peer)| match peer.state {
             ReplicationState::Replicate => peer.matched + 1,
             ReplicationState::Probe => peer.next,

@@ -155,7 +155,7 @@ impl Cluster {
                 Job::StoreSnapshot(snapshot, keep_from) => {
                     let keeps_needed = self.setup.keeps_needed_entries;
                     let raft = &mut self.process_mut(node).raft;
-                    let needed = raft.first_needed().filter(|_| keeps_needed);
+                    let needed = raft.first_needed(|_| true).filter(|_| keeps_needed);
                     raft.compact(snapshot.meta, keep_from.min(needed.unwrap_or(keep_from)));
                 }
             }
