@@ -202,7 +202,7 @@ impl Api {
             changes,
             group,
             joint,
-        } = request.parse()?;
+        } = request.parse().await?;
         if changes.is_empty() {
             return Err(Error::bad_request("changes must not be empty"));
         }
@@ -260,7 +260,7 @@ impl Api {
     pub(super) async fn transfer(&self, request: Request) -> Result<Response, Error> {
         self.authorize(&request)?;
         let forward = request.forward();
-        let TransferBody { to, group } = request.parse()?;
+        let TransferBody { to, group } = request.parse().await?;
         self.for_groups(group, forward, &AdminCommand::Transfer(to))
             .await
     }
@@ -272,7 +272,7 @@ impl Api {
         command: AdminCommand,
     ) -> Result<Response, Error> {
         self.authorize(&request)?;
-        let GroupBody { group } = request.parse()?;
+        let GroupBody { group } = request.parse().await?;
         self.for_groups(group, Forward::No, &command).await
     }
 

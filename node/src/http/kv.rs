@@ -1,5 +1,7 @@
 //! Keys and sessions: get, put, delete, compare-and-set, range.
 
+use std::borrow::Cow;
+
 use hyper::header::HeaderValue;
 use hyper::{Method, StatusCode};
 use parking_lot::RwLock;
@@ -7,7 +9,7 @@ use serde::Deserialize;
 
 use super::error::Error;
 use super::request::{Request, WriteOptions, key_in_path};
-use super::{AnswerMemory, Api, Response, json, json_response, ok_response};
+use super::{AnswerMemory, Api, Response, json, json_response, offload, ok_response};
 use crate::bugs::Bug;
 use crate::config::ReadMode;
 use crate::group::{Forward, GroupId};
@@ -42,7 +44,8 @@ impl Api {
             let rounded: serde_json::Value = serde_json::from_slice(&body).map_err(not_json)?;
             Value::Json(rounded.to_string().into())
         } else {
-            Value::parse_json(&body).map_err(not_json)?
+            let parsed = offload::if_large(body.len(), move || Value::parse_json(&body));
+            parsed.await.map_err(not_json)?
         };
         let group = self.router.group_of(&key);
         let operation = Operation::Put { key, value };
@@ -63,7 +66,7 @@ impl Api {
         };
         let key = key_in_path(path)?;
         let options = request.write_options()?;
-        let body: CasBody = request.parse()?;
+        let body: CasBody = request.parse().await?;
         let expect = match (body.expect.map(Value::unless_null), body.revision) {
             (Some(None), None) => Expect::Absent,
             (Some(Some(value)), None) => {
@@ -88,14 +91,20 @@ impl Api {
         expected: Value,
         forward: Forward,
     ) -> Result<Value, Error> {
-        if !expected.has_other_spellings() {
+        let len = expected.bytes().len();
+        let copy = expected.clone();
+        if !offload::if_large(len, move || copy.has_other_spellings()).await {
             return Ok(expected);
         }
         let group = self.router.group_of(key);
         let state = self.router.read(group, ReadMode::Index, forward).await?;
         let stored = state.read().get(key).map(|record| record.value.clone());
-        let equal = stored.filter(|stored| stored.equals_json(&expected));
-        Ok(equal.unwrap_or(expected))
+        let choose = move || {
+            stored
+                .filter(|stored| stored.equals_json(&expected))
+                .unwrap_or(expected)
+        };
+        Ok(offload::if_large(len, choose).await)
     }
 
     /// Proposes an operation and responds with its result.
@@ -146,16 +155,21 @@ impl Api {
             let memory = self.reserve(request, record.value.bytes().len()).await?;
             return Ok(raw_response(&record, index, memory));
         }
-        let memory = self.reserve(request, record.value.json_len()).await?;
-        let key = std::str::from_utf8(&key).expect("keys are UTF-8");
-        let text = json::record(key, &record, index);
+        let value = record.value.clone();
+        let len = offload::if_large(value.bytes().len(), move || value.json_len()).await;
+        let memory = self.reserve(request, len).await?;
+        let render = move || {
+            let key = std::str::from_utf8(&key).expect("keys are UTF-8");
+            json::record(key, &record, index)
+        };
+        let text = offload::if_large(len, render).await;
         Ok(json_response(memory.hold(text)))
     }
 
     /// One page of keys. The groups are independent, so it is not a consistent snapshot.
     pub(super) async fn range(&self, request: &Request) -> Result<Response, Error> {
-        let prefix = request.query("prefix")?.unwrap_or_default();
-        let after = request.query("after")?;
+        let prefix = request.query("prefix")?.unwrap_or_default().into_owned();
+        let after = request.query("after")?.map(Cow::into_owned);
         let limit = request
             .query_number("limit")?
             .unwrap_or(PAGE_DEFAULT)
@@ -164,13 +178,16 @@ impl Api {
         let locks = self.router.try_in_each(self.router.groups(), read).await?;
         // A clone of a state is cheap, and needs no lock.
         let states: Vec<State> = locks.iter().map(|state| state.read().clone()).collect();
-        let after = after.as_deref().map(str::as_bytes);
-        let page = Page::of(&states, prefix.as_bytes(), after, limit);
         let index = states.iter().map(State::applied).max().unwrap_or_default();
-        drop(states);
+        let select = move || {
+            let after = after.as_deref().map(str::as_bytes);
+            Page::of(&states, prefix.as_bytes(), after, limit)
+        };
+        let page = offload::always(select).await;
 
-        let memory = self.reserve(request, page.len()).await?;
-        let text = json::page(&page.items, index, page.more);
+        let memory = self.reserve(request, page.len).await?;
+        let text =
+            offload::if_large(page.len, move || json::page(&page.items, index, page.more)).await;
         Ok(json_response(memory.hold(text)))
     }
 

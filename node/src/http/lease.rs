@@ -28,7 +28,7 @@ impl Api {
         let name = key_in_path(name)?;
         let options = request.write_options()?;
         let group = self.router.group_of(&name);
-        let body: LeaseBody = request.parse()?;
+        let body: LeaseBody = request.parse().await?;
         let owner = body.owner;
         if owner.is_empty() || owner.len() > 1024 {
             return Err(Error::bad_request("owner must have 1 to 1024 bytes"));

@@ -12,6 +12,7 @@ mod kv;
 mod lease;
 mod listener;
 mod metrics;
+mod offload;
 mod origin;
 mod parameters;
 mod request;

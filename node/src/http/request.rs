@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use super::connections::{BodyMemory, Connection, UNCOUNTED_BODY_LEN};
 use super::error::Error;
-use super::{Limits, parameters};
+use super::{Limits, offload, parameters};
 use crate::config::ReadMode;
 use crate::group::Forward;
 use crate::state_machine::RequestId;
@@ -175,13 +175,15 @@ impl Request {
     }
 
     /// Parses the body as JSON; an empty body counts as `{}`.
-    pub(super) fn parse<T: DeserializeOwned>(&self) -> Result<T, Error> {
-        let text: &[u8] = if self.body.is_empty() {
-            b"{}"
+    pub(super) async fn parse<T: DeserializeOwned + Send + 'static>(&self) -> Result<T, Error> {
+        let text = if self.body.is_empty() {
+            Bytes::from_static(b"{}")
         } else {
-            &self.body
+            self.body.clone()
         };
-        serde_json::from_slice(text)
+        let parsed = offload::if_large(text.len(), move || serde_json::from_slice(&text));
+        parsed
+            .await
             .map_err(|error| Error::bad_request(format!("invalid body: {error}")))
     }
 }

@@ -14,6 +14,8 @@ use super::{ANSWER_LEN_MAX, CHANGE_KEY, Record, State};
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Page {
     pub(crate) items: Vec<(Bytes, Record)>,
+    /// Total length of their keys and values in a response.
+    pub(crate) len: usize,
     /// True if there are more keys after the last item.
     pub(crate) more: bool,
 }
@@ -32,28 +34,20 @@ impl Page {
             heads.extend(range.next().map(|(key, record)| ((key, at), record)));
         }
 
-        let mut items = Vec::new();
-        let mut len = 0;
+        let mut page = Page::default();
         while let Some(((key, at), record)) = heads.pop_first() {
-            len += item_len(key, record);
-            if items.len() == limit || (len > ANSWER_LEN_MAX && !items.is_empty()) {
-                return Page { items, more: true };
+            let len = page.len + key.len() + record.value.json_len();
+            if page.items.len() == limit || (len > ANSWER_LEN_MAX && !page.items.is_empty()) {
+                page.more = true;
+                break;
             }
-            items.push((Bytes::copy_from_slice(key), record.clone()));
+            page.items
+                .push((Bytes::copy_from_slice(key), record.clone()));
+            page.len = len;
             heads.extend(ranges[at].next().map(|(key, record)| ((key, at), record)));
         }
-        Page { items, more: false }
+        page
     }
-
-    /// Total length of keys and values in a response.
-    pub(crate) fn len(&self) -> usize {
-        let items = self.items.iter();
-        items.map(|(key, record)| item_len(key, record)).sum()
-    }
-}
-
-fn item_len(key: &[u8], record: &Record) -> usize {
-    key.len() + record.value.json_len()
 }
 
 impl State {

@@ -218,7 +218,7 @@ fn pages_of_several_groups_leave_out_no_key() {
     let (mut found, mut after) = (Vec::new(), None);
     loop {
         let page = Page::of(&states, b"", after.as_deref(), 10);
-        assert!(page.len() <= ANSWER_LEN_MAX);
+        assert!(page.len <= ANSWER_LEN_MAX);
         found.extend(page.items.into_iter().map(|(key, _)| key));
         after = found.last().cloned();
         if !page.more {
