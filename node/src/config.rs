@@ -359,7 +359,8 @@ impl Config {
                 self.peer
             );
         }
-        let accepts_any_client = security.tls_cert.is_none();
+        // Formatting opens no port.
+        let accepts_any_client = security.tls_cert.is_none() && !self.format;
         if accepts_any_client && !security.insecure_clients && !self.http.ip().is_loopback() {
             bail!(
                 "--http {} is open to other hosts, and nothing authenticates the clients; add \
@@ -469,6 +470,8 @@ mod tests {
         assert_eq!(check("--peer 10.0.0.1:9080 --secret-file s"), Ok(()));
         assert_eq!(check("--peer 10.0.0.1:9080 --insecure-peers"), Ok(()));
         assert_eq!(check("--http 10.0.0.1:8080 --insecure-clients"), Ok(()));
+        let format = "--format --lineage 00c0ffee00c0ffee --http 10.0.0.1:8080";
+        assert_eq!(check(&format!("{initial} {format}")), Ok(()));
         assert_eq!(
             check("--http 10.0.0.1:8080 --tls-cert c --tls-key k"),
             Ok(())
