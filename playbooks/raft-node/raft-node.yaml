@@ -128,7 +128,7 @@ members:                      # with `force`, because Ordeal judges the quorum i
     http: {path: /status}
     voters: json.groups[group or 0].configuration.voters
     learners: json.groups[group or 0].configuration.learners
-    changing: json.groups[group or 0].configuration.outgoing
+    changing: json.groups[group or 0].configuration.outgoing or json.membership.target
     committed: json.groups[group or 0].configuration.index <= json.groups[group or 0].commit
     wiped: json.groups[group or 0].wiped
     history: json.lineage

@@ -68,7 +68,16 @@ impl Job<'_> {
         };
         let mut turn = None;
         self.switch(&mut turn, purpose).await?;
-        let seen = self.look(wish).await?;
+        let mut seen = self.look(wish).await?;
+        // A forced change need not wait, so that it can replace one that is stuck.
+        let is_changing = seen
+            .members
+            .as_ref()
+            .is_some_and(|members| members.changing);
+        if wish.changes_members() && is_changing && seen.has_quorum() && !self.force {
+            self.await_pending_change().await?;
+            seen = self.look(wish).await?;
+        }
         let seen_at = Instant::now();
         let mut plan = plan(&seen, wish).map_err(Refusal::into_error)?;
         let mut objections = Vec::new();
@@ -351,6 +360,7 @@ impl Job<'_> {
             Step::Install(nodes) => self.install(nodes, now, effects).await?,
             Step::Launch(node) => self.launch(node).await?,
             Step::Change(step) => self.change_watched(step, now, watch).await?,
+            Step::AlignGroups(node) => self.align_groups(node).await?,
             Step::HandOver(node) => self.transfer(None, node).await?,
             Step::Lead { group, node } => self.transfer(Some(*group as u64), node).await?,
             Step::Relocate(node) => self.relocate(node).await?,

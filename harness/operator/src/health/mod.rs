@@ -68,7 +68,7 @@ impl Health {
         } else if weakest.voters != now.voters {
             health.report(
                 Degraded,
-                format!("one group has only the {weakest}; change it with --group"),
+                format!("one group has only the {weakest}; `ordeal members set` gives all groups the same voters"),
             );
         }
         for node in seen
@@ -98,7 +98,7 @@ impl Health {
             .any(|(node, host)| host.has_moved && now.contains(node));
         let weaknesses =
             now.wiped.len() + now.unready.len() + now.unwritable.len() + now.cut_links.len();
-        let is_unsettled = !now.stalled.is_empty() || now.is_uncommitted;
+        let is_unsettled = !now.stalled.is_empty() || now.is_uncommitted || now.changing;
         if now.foreign_nodes.iter().any(is_split) {
             health.state = Critical;
         } else if has_moved || is_unsettled || weaknesses > 0 {

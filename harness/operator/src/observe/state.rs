@@ -13,8 +13,8 @@ use crate::Operator;
 use crate::identity::Standing;
 use crate::identity::clusters::Origin;
 use crate::plan::{Abilities, Commit, HostState, Presence, Snapshot};
-use crate::raft_node::Installation;
 use crate::raft_node::survivors::Survivors;
+use crate::raft_node::{Installation, Membership, statuses};
 
 /// How long a node that responds may take to become ready, before it counts as cut off.
 const READY_GRACE: Duration = Duration::from_secs(3);
@@ -74,7 +74,38 @@ impl Operator<'_> {
             // A status must not wait long for a large disk.
             self.read_disks(&mut seen, Duration::from_secs(10)).await;
         }
-        seen.advice()
+        let mut advice = seen.advice();
+        if seen
+            .members
+            .as_ref()
+            .is_some_and(|members| members.changing)
+        {
+            advice.extend(self.pending_change().await.map(|change| {
+                format!(
+                    "a change of members has reached {} of {} groups, and goes on by itself",
+                    change.groups_done, change.groups
+                )
+            }));
+        }
+        advice
+    }
+
+    /// The change that `ordeal-node` is carrying through its groups, according to the node that knows most.
+    pub(crate) async fn pending_change(&self) -> Option<Membership> {
+        if !self.is_raft_node {
+            return None;
+        }
+        let own = self
+            .system
+            .nodes
+            .iter()
+            .filter(|node| !self.site.is_foreign(&node.name));
+        let answers = statuses(&self.system, own)
+            .await
+            .into_iter()
+            .map(|(_, status)| status);
+        let latest = answers.max_by_key(|status| status.group(0).map(|group| group.applied))?;
+        latest.membership.filter(|change| change.target.is_some())
     }
 
     async fn look(&self) -> Snapshot {

@@ -322,9 +322,15 @@ fn change(now: &Snapshot, request: &Request) -> Result<Vec<Step>, Refusal> {
 
 fn voters(now: &Snapshot, wanted: Vec<String>, retire: bool) -> Result<Vec<Step>, Refusal> {
     let members = members(now)?;
+    let mut alignment = None;
     if !now.other_groups.is_empty() {
-        let why = "the groups have different members; change each with --group";
-        return Err(Refusal::Impossible(why.into()));
+        let voter = members.voters.iter().find(|voter| now.votes(voter));
+        let voter = voter.filter(|_| now.system.aligns_groups).ok_or_else(|| {
+            Refusal::Impossible(
+                "the groups have different members; change each with --group".into(),
+            )
+        })?;
+        alignment = Some(Step::AlignGroups(voter.clone()));
     }
     let leaving = members.voters.iter().filter(|node| !wanted.contains(node));
     let leaving: Vec<String> = leaving.cloned().collect();
@@ -344,6 +350,7 @@ fn voters(now: &Snapshot, wanted: Vec<String>, retire: bool) -> Result<Vec<Step>
         },
     );
     way.deploys = true;
+    way.steps.extend(alignment);
     for node in &wanted {
         way.finish_start(node);
     }

@@ -45,6 +45,11 @@ pub(super) fn judge<'a>(now: &'a Snapshot, step: &Step) -> Result<Judged<'a>, Re
         Step::Launch(node) => it.launch(node)?,
         Step::Change(step) => it.change(step)?,
         Step::HandOver(node) => it.change(&ChangeStep::request(Change::Transfer, node))?,
+        Step::AlignGroups(node) => {
+            it.needs_answer(node);
+            it.needs_quorum(&[]);
+            it.after.other_groups.clear();
+        }
         Step::Lead { node, .. } => {
             it.needs_answer(node);
             it.needs_quorum(&[]);

@@ -54,6 +54,8 @@ pub struct Abilities {
     pub(crate) notices_wipes: bool,
     /// True if nodes without data never found a cluster by themselves.
     pub(crate) founds_once: bool,
+    /// True if the command is about all groups, and one request can give them the same members.
+    pub(crate) aligns_groups: bool,
     /// True if the nodes accept the certificates of test runs.
     pub(crate) accepts_tests: bool,
     pub(crate) starts_when_added: bool,
@@ -93,6 +95,11 @@ impl Abilities {
             is_sharded: system.definition.is_sharded(),
             notices_wipes: members.is_some_and(|it| it.view.wiped.is_some()),
             founds_once: false,
+            aligns_groups: is_raft_node(system)
+                && system
+                    .parameters
+                    .get("group")
+                    .is_some_and(serde_json::Value::is_null),
             accepts_tests: false,
             starts_when_added: system.starts_when_added(),
             adds_only_when_healthy: members.is_some_and(|it| it.adds_only_when_healthy),

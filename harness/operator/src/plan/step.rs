@@ -85,6 +85,8 @@ pub enum Step {
     /// Starts a member that was added, but never started.
     Launch(String),
     Change(ChangeStep),
+    /// Gives all groups the members of the first, through this voter.
+    AlignGroups(String),
     /// Makes this node the leader, because the leader is about to lose its vote.
     HandOver(String),
     Lead {
@@ -191,6 +193,7 @@ impl fmt::Display for Step {
             Self::Install(nodes) => write!(f, "deploy {}", nodes.join(", ")),
             Self::Launch(node) => write!(f, "start {node}"),
             Self::Change(step) => step.fmt(f),
+            Self::AlignGroups(_) => write!(f, "give all groups the same members"),
             Self::HandOver(node) => write!(f, "transfer leadership to {node}"),
             Self::Lead { group, node } => write!(f, "transfer group {group} to {node}"),
             Self::Relocate(node) => write!(f, "give {node} its new address"),

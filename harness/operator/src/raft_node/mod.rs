@@ -15,14 +15,18 @@ use http::Method;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use ordeal_control::daemon::Daemon;
 use ordeal_store::exit::UsageError;
-use ordeal_system::http::{Address, Download, ask};
+use ordeal_system::http::{Address, Download, Request, ask};
 use ordeal_system::{Node, System};
 use serde::Deserialize;
 use serde_json::Value;
+use serde_json::value::{RawValue, to_raw_value};
 
 const TIMEOUT: Duration = Duration::from_secs(15);
 /// A node that takes longer to report its status is treated as down.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A node with 4,096 groups waits for more than five minutes before it says that a change is unfinished.
+const ALIGNMENT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// A node measures its whole state before it sends the first byte of a backup.
 const BACKUP_SILENCE_MAX: Duration = Duration::from_secs(120);
@@ -48,6 +52,17 @@ pub struct Status {
     pub groups: Vec<Group>,
     #[serde(default)]
     pub members: Vec<Member>,
+    /// Missing up to release 0.4.
+    pub(crate) membership: Option<Membership>,
+}
+
+/// How far a change of members has come.
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct Membership {
+    /// Set while the cluster carries a change through its groups.
+    pub(crate) target: Option<serde::de::IgnoredAny>,
+    pub(crate) groups_done: usize,
+    pub(crate) groups: usize,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -308,14 +323,20 @@ impl RaftNode {
         format!("{}={},{}", self.id, self.peer, self.http)
     }
 
-    /// Sends a request and returns the status code and body of the response.
+    /// Sends a request, and returns the status code and the body of the response. Both bodies stay text, so that numbers keep
+    /// their digits.
     pub async fn send(
         &self,
         method: Method,
         path: &str,
-        body: Option<&Value>,
-    ) -> anyhow::Result<(u16, Value)> {
-        self.send_within(method, path, body, TIMEOUT).await
+        body: Option<String>,
+    ) -> anyhow::Result<(u16, Box<RawValue>)> {
+        let (status, body) = self
+            .exchange(self.request(method, path, body)?, TIMEOUT)
+            .await?;
+        let body = serde_json::from_slice(&body)
+            .or_else(|_| to_raw_value(&String::from_utf8_lossy(&body)))?;
+        Ok((status, body))
     }
 
     async fn send_within(
@@ -325,22 +346,44 @@ impl RaftNode {
         body: Option<&Value>,
         limit: Duration,
     ) -> anyhow::Result<(u16, Value)> {
+        let request = self.request(method, path, body.map(Value::to_string))?;
+        let (status, body) = self.exchange(request, limit).await?;
+        Ok((status, json_or_text(&body)))
+    }
+
+    fn request(&self, method: Method, path: &str, body: Option<String>) -> anyhow::Result<Request> {
         if self.http.ip().is_unspecified() {
             bail!("the address of {} is unknown", self.name);
         }
-        let address = &self.address;
-        let mut request = address.request(path).map_err(|why| anyhow!(why))?;
+        let mut request = self.address.request(path).map_err(|why| anyhow!(why))?;
         *request.method_mut() = method;
         if let Some(body) = body {
             let json = HeaderValue::from_static("application/json");
             request.headers_mut().insert(CONTENT_TYPE, json);
-            *request.body_mut() = body.to_string().into();
+            *request.body_mut() = body.into();
         }
-        let response = ask(address, request, limit).await.with_context(|| {
+        Ok(request)
+    }
+
+    async fn exchange(&self, request: Request, limit: Duration) -> anyhow::Result<(u16, Vec<u8>)> {
+        let response = ask(&self.address, request, limit).await.with_context(|| {
             let (name, http) = (&self.name, &self.http);
             format!("{name} does not respond at {http}; run `ordeal cluster status`")
         })?;
-        Ok((response.status, json_or_text(&response.body)))
+        Ok((response.status, response.body))
+    }
+
+    /// Makes the cluster give all groups the members of the first. This node must be one of its voters.
+    pub(crate) async fn align_groups(&self, token: Option<&str>) -> anyhow::Result<()> {
+        // A change that the first group has already is carried through the others.
+        let change = serde_json::json!({"changes": [{"promote": self.id}]});
+        let mut request = self.request(Method::POST, "/members", Some(change.to_string()))?;
+        authorize(&mut request, token)?;
+        match self.exchange(request, ALIGNMENT_TIMEOUT).await? {
+            // After 504, the change goes on by itself.
+            (200 | 504, _) => Ok(()),
+            (status, body) => Err(self.rejection(status, &json_or_text(&body))),
+        }
     }
 
     /// Commits a transaction that only reads a key, in the group of that key.
@@ -374,11 +417,7 @@ impl RaftNode {
             .address
             .request("/backup")
             .map_err(|why| anyhow!(why))?;
-        if let Some(token) = token {
-            request
-                .headers_mut()
-                .insert(AUTHORIZATION, format!("Bearer {token}").parse()?);
-        }
+        authorize(&mut request, token)?;
         let download = Download::begin(&self.address, request, BACKUP_SILENCE_MAX).await;
         let mut download = download.with_context(|| format!("{} does not respond", self.name))?;
         if download.status == 200 {
@@ -397,6 +436,14 @@ impl RaftNode {
         }
         Ok(serde_json::from_value(body)?)
     }
+}
+
+fn authorize(request: &mut Request, token: Option<&str>) -> anyhow::Result<()> {
+    if let Some(token) = token {
+        let value = format!("Bearer {token}").parse()?;
+        request.headers_mut().insert(AUTHORIZATION, value);
+    }
+    Ok(())
 }
 
 fn json_or_text(body: &[u8]) -> Value {

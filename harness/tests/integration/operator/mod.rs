@@ -2,6 +2,7 @@
 
 mod accidents;
 mod data;
+mod groups;
 mod hosts;
 mod protection;
 mod random;

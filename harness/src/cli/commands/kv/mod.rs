@@ -1,5 +1,6 @@
 //! `ordeal kv`: reads and writes keys of `raft-node`, the only system that it supports.
 
+mod items;
 mod watch;
 
 use std::time::Duration;
@@ -12,11 +13,12 @@ use ordeal_control::signals::{interrupted, until_interrupted};
 use ordeal_operator::Operator;
 use ordeal_operator::raft_node::{RaftNode, encode, range_path, statuses};
 use ordeal_system::http::Failure;
-use serde_json::{Value, json};
+use serde_json::Value;
+use serde_json::value::RawValue;
 
-use crate::cli::arguments::json_or_string;
 use crate::cli::operate::{SystemOptions, host};
 use crate::cli::{Context, Exit, Refused, Unfinished, UsageError};
+use items::{Item, Page};
 use watch::Watched;
 
 /// Read and write keys (raft-node only)
@@ -133,10 +135,13 @@ impl Kv {
                 let path = format!("{}?read={}", path_of(key), read.get_name());
                 (Method::GET, path, None)
             }
-            Action::Put { key, value } => (Method::PUT, path_of(key), Some(json_or_string(value))),
+            Action::Put { key, value } => (Method::PUT, path_of(key), Some(json_text(value))),
             Action::Cas { key, expect, value } => {
-                let body =
-                    json!({"expect": json_or_string(expect), "value": json_or_string(value)});
+                let body = format!(
+                    r#"{{"expect":{},"value":{}}}"#,
+                    json_text(expect),
+                    json_text(value)
+                );
                 (Method::POST, path_of(key) + "/cas", Some(body))
             }
             Action::Del { key } => (Method::DELETE, path_of(key), None),
@@ -146,10 +151,14 @@ impl Kv {
                 limit,
             } => (Method::GET, range_path(prefix, after, *limit), None),
             Action::Txn { operations } => {
-                let ops: Value = serde_json::from_str(operations).map_err(|error| {
+                let ops: &RawValue = serde_json::from_str(operations).map_err(|error| {
                     UsageError(format!("the operations are not a JSON list: {error}"))
                 })?;
-                (Method::POST, "/txn".into(), Some(json!({"ops": ops})))
+                (
+                    Method::POST,
+                    "/txn".into(),
+                    Some(format!(r#"{{"ops":{ops}}}"#)),
+                )
             }
             Action::Watch { key, prefix, every } => {
                 let watched = match key {
@@ -171,10 +180,10 @@ impl Kv {
             signal = interrupted(), if method != Method::GET => {
                 Err(anyhow!("interrupted by {signal}; see the value with `ordeal kv get`"))
             }
-            sent = node.send(method.clone(), &path, body.as_ref()) => sent,
+            sent = node.send(method.clone(), &path, body) => sent,
         };
         match sent {
-            Ok((200..300, answer)) => context.print(&answer, self.action.text(&answer)),
+            Ok((200..300, answer)) => context.print(&answer, self.action.text(&answer)?),
             Ok((503, answer)) => {
                 let error = failure(&method, 503, &answer);
                 Err(match self.named_outsider(operator).await {
@@ -231,8 +240,17 @@ impl Kv {
     }
 }
 
+/// A value as the user has typed it, if that is JSON, and otherwise as a string.
+fn json_text(typed: &str) -> String {
+    match serde_json::from_str::<&RawValue>(typed) {
+        Ok(json) => json.get().to_owned(),
+        Err(_) => Value::from(typed).to_string(),
+    }
+}
+
 /// The error for a response that is not a success.
-fn failure(method: &Method, status: u16, answer: &Value) -> anyhow::Error {
+fn failure(method: &Method, status: u16, answer: &RawValue) -> anyhow::Error {
+    let answer: Value = serde_json::from_str(answer.get()).unwrap_or_default();
     let error = &answer["error"];
     let message = error["message"]
         .as_str()
@@ -255,21 +273,20 @@ fn failure(method: &Method, status: u16, answer: &Value) -> anyhow::Error {
 }
 
 impl Action {
-    fn text(&self, answer: &Value) -> String {
-        match self {
-            Self::Get { .. } => answer["value"].to_string(),
+    fn text(&self, answer: &RawValue) -> anyhow::Result<String> {
+        Ok(match self {
+            Self::Get { .. } => serde_json::from_str::<Item>(answer.get())?
+                .value
+                .to_string(),
             Self::Range { .. } => {
-                let mut lines = Vec::new();
-                for item in answer["items"].as_array().into_iter().flatten() {
-                    let key = item["key"].as_str().unwrap_or_default();
-                    lines.push(format!("{key}\t{}", item["value"]));
-                }
-                if answer["more"] == true {
+                let page: Page = serde_json::from_str(answer.get())?;
+                let mut lines: Vec<String> = page.items.iter().map(Item::line).collect();
+                if page.more {
                     lines.push("… more keys exist; continue with --after KEY".into());
                 }
                 lines.join("\n")
             }
             _ => answer.to_string(),
-        }
+        })
     }
 }

@@ -7,8 +7,9 @@ use anyhow::bail;
 use http::Method;
 use ordeal_control::stderr::note;
 use ordeal_operator::raft_node::{RaftNode, encode, range_path};
-use serde_json::{Value, json};
+use serde_json::json;
 
+use super::items::{Item, Page};
 use crate::cli::Context;
 
 /// The size of a page of keys.
@@ -21,8 +22,8 @@ pub(super) enum Watched<'a> {
     Prefix(&'a str),
 }
 
-/// The values and revisions of keys.
-type Items = BTreeMap<String, (u64, Value)>;
+/// By key.
+type Items = BTreeMap<String, Item>;
 
 impl Watched<'_> {
     /// Prints the current items and then every change. If a node fails, chooses another one.
@@ -55,48 +56,47 @@ impl Watched<'_> {
 
     async fn read(self, node: &RaftNode) -> anyhow::Result<Items> {
         let get = async |path: &str| match node.send(Method::GET, path, None).await? {
-            (200, answer) => Ok(answer),
-            (404, _) => Ok(json!({"items": []})),
+            (200, answer) => Ok(Some(answer)),
+            (404, _) => Ok(None),
             (status, answer) => bail!("status {status}: {answer}"),
         };
-        let mut items = Items::new();
-        let mut add = |item: &Value| {
-            if let (Some(key), Some(revision)) = (item["key"].as_str(), item["revision"].as_u64()) {
-                items.insert(key.to_owned(), (revision, item["value"].clone()));
-            }
-        };
+        let mut items: Vec<Item> = Vec::new();
         match self {
-            Self::Key(key) => add(&get(&format!("/kv/{}", encode(key))).await?),
+            Self::Key(key) => {
+                if let Some(answer) = get(&format!("/kv/{}", encode(key))).await? {
+                    items.push(serde_json::from_str(answer.get())?);
+                }
+            }
             Self::Prefix(prefix) => {
                 let mut after = String::new();
-                loop {
-                    let page = get(&range_path(prefix, &after, PAGE)).await?;
-                    let found = page["items"]
-                        .as_array()
-                        .map(Vec::as_slice)
-                        .unwrap_or_default();
-                    found.iter().for_each(&mut add);
-                    match found.last().and_then(|last| last["key"].as_str()) {
-                        Some(last) if page["more"] == true => last.clone_into(&mut after),
+                while let Some(answer) = get(&range_path(prefix, &after, PAGE)).await? {
+                    let page: Page = serde_json::from_str(answer.get())?;
+                    items.extend(page.items);
+                    match items.last() {
+                        Some(last) if page.more => after.clone_from(&last.key),
                         _ => break,
                     }
                 }
             }
         }
-        Ok(items)
+        Ok(items
+            .into_iter()
+            .map(|item| (item.key.clone(), item))
+            .collect())
     }
 }
 
 /// A line for each key that was written or deleted.
 fn changes(old: &Items, new: &Items, json: bool) -> Vec<String> {
-    let written = new
-        .iter()
-        .filter(|(key, (revision, _))| old.get(*key).is_none_or(|(known, _)| known != revision));
-    let written = written.map(|(key, (revision, value))| {
+    let written = new.values().filter(|item| {
+        old.get(&item.key)
+            .is_none_or(|known| known.revision != item.revision)
+    });
+    let written = written.map(|item| {
         if json {
-            json!({"key": key, "value": value, "revision": revision}).to_string()
+            serde_json::to_string(item).expect("an item is plain data")
         } else {
-            format!("{key}\t{value}")
+            item.line()
         }
     });
     let deleted = old.keys().filter(|key| !new.contains_key(*key));
@@ -117,10 +117,12 @@ mod tests {
     #[test]
     fn only_changes_are_printed() {
         let items = |items: &[(&str, u64)]| -> Items {
-            let items = items.iter();
-            items
-                .map(|(key, revision)| ((*key).to_owned(), (*revision, json!(revision))))
-                .collect()
+            let items = items.iter().map(|&(key, revision)| Item {
+                key: key.into(),
+                value: serde_json::value::to_raw_value(&revision).unwrap(),
+                revision,
+            });
+            items.map(|item| (item.key.clone(), item)).collect()
         };
         let (old, new) = (
             items(&[("a", 1), ("b", 2), ("c", 3)]),
