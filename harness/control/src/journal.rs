@@ -18,7 +18,7 @@ use tracing::warn;
 
 use crate::cluster::Cluster;
 use crate::digest::sha256;
-use crate::user_state;
+use crate::{secrets, user_state};
 
 pub const FILE: &str = "journal.jsonl";
 
@@ -97,6 +97,9 @@ pub enum JournalError {
         line: usize,
         source: serde_json::Error,
     },
+    /// The run ended before the first line was complete, as on a full disk. It has injected no fault.
+    #[error("the journal {0} is empty")]
+    Empty(PathBuf),
     /// The harness that writes the journal is still running.
     #[error("the run of {0} is in progress; wait for it to finish, or stop it with Ctrl-C")]
     Busy(PathBuf),
@@ -167,7 +170,8 @@ impl Journal {
     }
 
     /// Records a fault before it is installed. The entry is durable when this returns.
-    pub fn install(&mut self, entry: Entry) -> Result<(), JournalError> {
+    pub fn install(&mut self, mut entry: Entry) -> Result<(), JournalError> {
+        entry.description = secrets::mask(&entry.description).into_owned();
         self.append(&Line::Install(entry))
     }
 
@@ -193,11 +197,13 @@ pub fn read(path: &Path) -> Result<Outstanding, JournalError> {
     let mut found = None;
     let mut faults = BTreeMap::new();
     let mut text = String::new();
+    let mut lines_read = 0;
     for line in 1.. {
         text.clear();
         if lines.read_line(&mut text).map_err(failed)? == 0 || !text.ends_with('\n') {
             break;
         }
+        lines_read = line;
         let wrong = |source| JournalError::Line {
             path: path.to_owned(),
             line,
@@ -209,8 +215,11 @@ pub fn read(path: &Path) -> Result<Outstanding, JournalError> {
             Line::Healed { id } => drop(faults.remove(&id)),
         }
     }
-    let empty = || io::Error::new(io::ErrorKind::UnexpectedEof, "the file is empty");
-    let (tag, cluster) = found.ok_or_else(empty).map_err(failed)?;
+    let (tag, cluster) = match found {
+        Some(begin) => begin,
+        None if lines_read == 0 => return Err(JournalError::Empty(path.to_owned())),
+        None => return Err(failed(io::Error::other("its first line is missing"))),
+    };
     let faults = faults.into_values().collect();
     Ok(Outstanding {
         tag,
@@ -259,6 +268,20 @@ mod tests {
         let path = folder.path().join(FILE);
         Journal::resume(&path).unwrap().0.healed(1).unwrap();
         assert_eq!(read(&path).unwrap().faults, [entry(3)]);
+    }
+
+    #[test]
+    fn only_a_journal_without_a_complete_line_is_empty() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for (text, is_empty) in [
+            ("", true),
+            (r#"{"event":"beg"#, true),
+            ("{\"event\":\"healed\",\"id\":1}\n", false),
+        ] {
+            std::fs::write(&file, text).unwrap();
+            let error = read(file.path()).unwrap_err();
+            assert_eq!(matches!(error, JournalError::Empty(_)), is_empty, "{text}");
+        }
     }
 
     #[test]

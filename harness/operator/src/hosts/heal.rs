@@ -150,7 +150,10 @@ impl Healing<'_> {
 
 /// Heals the run whose journal is at `path`. Returns `None` if there is nothing to report.
 fn heal_run(path: &Path, trust: bool) -> anyhow::Result<Option<Healed>> {
-    let (journal, outstanding) = Journal::resume(path)?;
+    let (journal, outstanding) = match Journal::resume(path) {
+        Err(JournalError::Empty(_)) => return Ok(None),
+        resumed => resumed?,
+    };
     if outstanding.faults.is_empty() && !was_killed(path) {
         return Ok(None);
     }
