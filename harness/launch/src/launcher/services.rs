@@ -95,10 +95,10 @@ impl RunningServices {
     }
 
     fn enclose(&self, system: &System) -> Result<()> {
-        let listed = system.definition.outside.as_ref();
+        let listed = system.definition.outside.iter().flatten();
         let parse = |text: &String| text.parse().expect("checked when compiled");
-        let allowed: Option<Vec<_>> = listed.map(|all| all.iter().map(parse).collect());
-        Ok(self.project.borrow_mut().enclose(allowed.as_deref())?)
+        let allowed: Vec<_> = listed.map(parse).collect();
+        Ok(self.project.borrow_mut().enclose(&allowed)?)
     }
 
     /// Prepares a run.

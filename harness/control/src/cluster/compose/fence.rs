@@ -126,17 +126,16 @@ impl Holder {
     }
 }
 
-/// What happens to a connection that leaves the copy. Each has a chain of its name.
+/// Why a connection that leaves the copy is blocked. Each has a chain of its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Treatment {
     Machine,
     Stack,
     Unlisted,
-    Passed,
 }
 
 impl Treatment {
-    const ALL: [Self; 4] = [Self::Machine, Self::Stack, Self::Unlisted, Self::Passed];
+    const ALL: [Self; 3] = [Self::Machine, Self::Stack, Self::Unlisted];
 
     fn remark(self, who: &str, to: SocketAddr) -> String {
         let to = if to.port() == 0 {
@@ -151,9 +150,6 @@ impl Treatment {
             Self::Unlisted => format!(
                 "blocked {who} from reaching {to}; to allow that, list it under `outside` in the system file"
             ),
-            Self::Passed => format!(
-                "{who} reached {to}, outside the copy; to block that, add `outside: []` to the system file"
-            ),
         }
     }
 }
@@ -164,8 +160,7 @@ pub(super) struct Fence {
     /// Tells its tables from those of earlier runs.
     id: u32,
     neighbours: Neighbours,
-    /// None allows all that is not on this machine.
-    allowed: Option<Vec<(IpNet, Option<u16>)>>,
+    allowed: Vec<(IpNet, Option<u16>)>,
 }
 
 impl Fence {
@@ -173,17 +168,13 @@ impl Fence {
     pub(super) fn raise(
         holders: &[Holder],
         neighbours: Neighbours,
-        allowed: Option<&[Destination]>,
+        allowed: &[Destination],
     ) -> Result<Self, ClusterError> {
-        let resolved = allowed.map(|all| {
-            all.iter()
-                .map(Destination::resolve)
-                .collect::<Result<Vec<_>, _>>()
-        });
+        let resolved: Result<Vec<_>, _> = allowed.iter().map(Destination::resolve).collect();
         let fence = Self {
             id: rand::random(),
             neighbours,
-            allowed: resolved.transpose()?.map(|it| it.concat()),
+            allowed: resolved?.concat(),
         };
         let script = r#"printf '%s\n' "$2" | "$1tables-restore" -w 10 --noflush &&
             { "$1tables" -w 10 -C OUTPUT -j Fence 2>/dev/null || "$1tables" -w 10 -I OUTPUT -j Fence; }"#;
@@ -216,12 +207,10 @@ impl Fence {
                 self.table(chain),
                 i32::MAX
             ));
-            if chain != Treatment::Passed {
-                lines.extend(
-                    ["-p tcp -j REJECT --reject-with tcp-reset", "-j REJECT"]
-                        .map(|it| format!("-A {chain:?} {it}")),
-                );
-            }
+            lines.extend(
+                ["-p tcp -j REJECT --reject-with tcp-reset", "-j REJECT"]
+                    .map(|it| format!("-A {chain:?} {it}")),
+            );
         }
         let passing = ["-o lo", "-p tcp ! --syn", "-m conntrack ! --ctstate NEW"];
         lines.extend(passing.map(|it| format!("-A Fence {it} -j RETURN")));
@@ -249,12 +238,7 @@ impl Fence {
         );
         rules.extend(subnet("fe80::/10").map(|it| (it, None, "Machine")));
         rules.extend(containers.iter().map(|it| (*it, None, "Stack")));
-        rules.extend(
-            self.allowed
-                .iter()
-                .flatten()
-                .map(|(it, port)| (*it, *port, "RETURN")),
-        );
+        rules.extend(self.allowed.iter().map(|(it, port)| (*it, *port, "RETURN")));
         for (to, port, target) in rules
             .into_iter()
             .filter(|it| it.0.addr().is_ipv6() == is_ipv6)
@@ -267,15 +251,11 @@ impl Fence {
                 None => lines.push(format!("-A Fence -d {to} -j {target}")),
             }
         }
-        let rest = if self.allowed.is_some() {
-            Treatment::Unlisted
-        } else {
-            Treatment::Passed
-        };
+        let rest = Treatment::Unlisted;
         format!("{}\n-A Fence -j {rest:?}\nCOMMIT", lines.join("\n"))
     }
 
-    /// A remark on each destination that was blocked, or reached without being listed.
+    /// A remark on each destination that was blocked.
     pub(super) fn remarks(&self, holders: &[Holder]) -> Vec<String> {
         let mut callers: BTreeMap<_, BTreeSet<&String>> = BTreeMap::new();
         let mut remarks = Vec::new();

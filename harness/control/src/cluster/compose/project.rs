@@ -129,8 +129,8 @@ impl Project {
         ))
     }
 
-    /// Cuts the services off from this machine and its other containers. With `allowed`, also from all that it lacks.
-    pub fn enclose(&mut self, allowed: Option<&[Destination]>) -> Result<(), ClusterError> {
+    /// Cuts the services off from this machine, from its other containers, and from all else that is not `allowed`.
+    pub fn enclose(&mut self, allowed: &[Destination]) -> Result<(), ClusterError> {
         let neighbours = Neighbours::find(&self.engine, &self.site.layout.name)?;
         self.fence = Some(Fence::raise(&self.holders, neighbours, allowed)?);
         Ok(())

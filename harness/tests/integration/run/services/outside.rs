@@ -79,8 +79,13 @@ fn the_copy_reaches_only_what_it_may_and_names_the_rest() {
         ),
         (
             "",
+            [false; 4],
+            "blocked caller from reaching 198.51.100.2:7001",
+        ),
+        (
+            "outside: [0.0.0.0/0]",
             [false, false, true, true],
-            "caller reached 198.51.100.2:7002",
+            "blocked caller",
         ),
     ] {
         engine
