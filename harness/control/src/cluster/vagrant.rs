@@ -9,6 +9,7 @@
 
 use std::fmt::Write as _;
 use std::fs;
+use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -184,7 +185,8 @@ fn parse(listing: &str) -> Vec<(String, Ssh)> {
         let Some((word, value)) = line.trim().split_once(' ') else {
             continue;
         };
-        let value = value.trim().trim_matches('"');
+        let command = value.trim();
+        let value = command.trim_matches('"');
         if word == "Host" {
             machines.push((value.to_owned(), Ssh::to(value)));
         }
@@ -197,6 +199,11 @@ fn parse(listing: &str) -> Vec<(String, Ssh)> {
             "Port" => ssh.port = value.parse().ok(),
             // If there are several keys, the first one is the machine's own.
             "IdentityFile" if ssh.identity.is_none() => ssh.identity = Some(value.into()),
+            // A provider on another machine has one. Only that machine has a route to its guests.
+            "ProxyCommand" if command != "none" => {
+                ssh.options.push((word.into(), command.into()));
+                ssh.tunnel = Some(true);
+            }
             _ => {}
         }
     }
@@ -324,22 +331,30 @@ fn known_hosts(folder: &Path, machines: &[(String, Ssh)]) -> Result<PathBuf, Clu
         return Ok(path);
     }
     let keys = on_each(machines, |(name, ssh)| {
-        let port = ssh.port.unwrap_or(22).to_string();
-        let output = Command::new("ssh-keyscan")
-            .args(["-T", "60", "-p", &port, "--", &ssh.host])
-            .output()
-            .map_err(ClusterError::io("cannot run ssh-keyscan"))?;
-        if output.stdout.is_empty() {
+        let keys = host_keys(ssh).map_err(ClusterError::io("cannot run ssh"))?;
+        if keys.is_empty() {
             let what = format!(
                 "cannot read the host key of {name}; run `vagrant status` to see if it is running"
             );
             return Err(failed(what));
         }
-        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+        Ok(keys)
     });
     let keys: String = keys.into_iter().collect::<Result<_, _>>()?;
     fs::write(&path, keys).map_err(ClusterError::path("write", &path))?;
     Ok(path)
+}
+
+/// The lines of `known_hosts` for a machine. Empty if it does not answer. `ssh-keyscan` cannot use a `ProxyCommand`.
+fn host_keys(ssh: &Ssh) -> io::Result<String> {
+    let file = tempfile::NamedTempFile::new()?;
+    // The key is recorded before the login, whose own failure is reported later.
+    login(ssh, file.path())
+        .args(["-o", "StrictHostKeyChecking=accept-new"])
+        .args(["-o", "GlobalKnownHostsFile=/dev/null"])
+        .args(["--", &ssh.host, "true"])
+        .output()?;
+    fs::read_to_string(file.path())
 }
 
 fn login(ssh: &Ssh, known_hosts: &Path) -> Command {
@@ -347,12 +362,15 @@ fn login(ssh: &Ssh, known_hosts: &Path) -> Command {
     command
         .args(["-o", "BatchMode=yes"])
         .args(["-o", "IdentitiesOnly=yes"])
-        .args(["-o", "ConnectTimeout=30"])
+        .args(["-o", "ConnectTimeout=60"])
         .arg("-o")
         .arg(format!("UserKnownHostsFile=\"{}\"", known_hosts.display()))
         .args(["-o", &format!("KexAlgorithms={KEY_EXCHANGES}")])
         .args(["-p", &ssh.port.unwrap_or(22).to_string()])
         .args(ssh.user.iter().flat_map(|user| ["-l", user]));
+    for (name, value) in &ssh.options {
+        command.arg("-o").arg(format!("{name}={value}"));
+    }
     if let Some(key) = &ssh.identity {
         command.arg("-i").arg(key);
     }
@@ -435,7 +453,8 @@ mod tests {
     fn machines_are_parsed_from_ssh_config_output() {
         let listing = "Host n1\n  HostName 192.168.121.101\n  User vagrant\n  Port 22\n  \
              UserKnownHostsFile /dev/null\n  StrictHostKeyChecking no\n  \
-             IdentityFile \"/a b/private_key\"\n  IdentityFile /other\n\nHost n2\n  HostName 127.0.0.1\n  Port 2200\n";
+             IdentityFile \"/a b/private_key\"\n  IdentityFile /other\n\nHost n2\n  HostName 127.0.0.1\n  Port 2200\n  \
+             ProxyCommand ssh far -W \"%h:%p\"\n";
         let machines = parse(listing);
         assert_eq!(machines.len(), 2);
         let (name, ssh) = &machines[0];
@@ -449,5 +468,8 @@ mod tests {
             "disabled host key checking is not copied"
         );
         assert_eq!(machines[1].1.port, Some(2200));
+        let proxy = ("ProxyCommand".into(), r#"ssh far -W "%h:%p""#.into());
+        assert_eq!(machines[1].1.options, [proxy]);
+        assert_eq!([ssh.tunnel, machines[1].1.tunnel], [None, Some(true)]);
     }
 }

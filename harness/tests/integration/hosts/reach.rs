@@ -227,3 +227,27 @@ fn a_variable_in_another_letter_case_is_named_once() {
     let warning = "Ansible_Port is ignored, as in Ansible; write ansible_port";
     assert_eq!(output.matches(warning).count(), 1, "{output}");
 }
+
+#[test]
+fn machines_of_vagrant_are_reached_through_their_proxy_command() {
+    let Some(hosts) = Hosts::up_with(1, &[Trait::Jump]) else {
+        return;
+    };
+    let folder = hosts.folder.path().display();
+    let listing = format!(
+        "Host n1\n  HostName 10.77.0.11\n  User root\n  Port 22\n  IdentityFile {folder}/key\n  \
+         ProxyCommand ssh -q gate@10.78.0.9 -W \"%h:%p\"\n"
+    );
+    hosts.folder.write("Vagrantfile", "");
+    hosts.folder.write(".vagrant/listing", listing);
+    hosts
+        .folder
+        .write("bin/vagrant", "#!/bin/sh\ncat .vagrant/listing");
+    hosts.command("chmod").args(["+x", "bin/vagrant"]).exits(0);
+
+    let path = format!("{folder}/bin:{}", std::env::var("PATH").unwrap());
+    for line in ["cluster deploy", "kv put a 1"] {
+        let mut command = hosts.ordeal(&format!("{line} --on vagrant"));
+        command.env("PATH", &path).exits(0);
+    }
+}
