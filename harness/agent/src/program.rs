@@ -12,7 +12,7 @@ use std::process::{Command, ExitCode};
 use anyhow::{Context, Result};
 
 use crate::requests::daemons::{container, parent};
-use crate::requests::faults::{load, watchdog};
+use crate::requests::faults::{load, reboot, watchdog};
 use crate::requests::operated::boot;
 use crate::requests::{BUILD, installation, serving};
 use crate::{clock, crash, packets, server};
@@ -58,6 +58,8 @@ pub fn main() -> ExitCode {
         ["become", pidfile] => return parent::become_daemon(pidfile, || join_clock(socket)).into(),
         ["watchdog", tag, patience] => watchdog::run(tag, patience),
         ["pulse", id, pidfile, paused, running] => load::pulse(id, pidfile, paused, running),
+        ["reboot"] => reboot::run(false),
+        ["reset"] => reboot::run(true),
         ["burn", threads] => load::burn(threads),
         ["time"] => print(
             &std::time::UNIX_EPOCH

@@ -11,8 +11,8 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use ordeal_agent::requests::faults::{
-    Ability, AskBoot, BeginReboot, CheckReboot, DescribeDisks, HostFault, PowerLoss, RestoreState,
-    SaveState,
+    Ability, AskBoot, AskRebootFailure, BeginReboot, CheckReboot, DescribeDisks, HostFault,
+    PowerLoss, RestoreState, SaveState,
 };
 use ordeal_control::Session;
 use ordeal_control::cluster::{Kind, Reset};
@@ -278,7 +278,11 @@ async fn await_boot(session: &Session, old: &str) -> Result<String, NemesisError
             .await
         {
             Ok(boot) if boot != old => return Ok(boot),
-            Ok(_) => "it did not reboot".to_owned(),
+            Ok(_) => match session.ask(AskRebootFailure).await {
+                Ok(Some(why)) => return Err(failed(session.name(), why)),
+                Ok(None) => "it did not reboot".to_owned(),
+                Err(error) => error.to_string(),
+            },
             Err(error) => error.to_string(),
         };
         if Instant::now() > deadline {

@@ -10,7 +10,7 @@ mod disk;
 mod healing;
 pub(crate) mod load;
 mod network;
-mod reboot;
+pub(crate) mod reboot;
 mod undo;
 mod user_defined;
 pub(crate) mod watchdog;
@@ -25,7 +25,9 @@ pub use damage::{DamagedFiles, FileChoice, FileDamage};
 pub use disk::PowerLoss;
 pub use healing::{Heal, HealAll};
 pub use network::{Chains, FORWARDED, NetworkChange, NetworkTrial, ShapingDevices, has_netem};
-pub use reboot::{AskBoot, BeginReboot, CheckReboot, DescribeDisks, RestoreState, SaveState};
+pub use reboot::{
+    AskBoot, AskRebootFailure, BeginReboot, CheckReboot, DescribeDisks, RestoreState, SaveState,
+};
 pub use watchdog::{Heartbeat, Unwatch, Watch};
 
 use super::daemons::{DaemonSignal, Pidfile, State};

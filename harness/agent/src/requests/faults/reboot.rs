@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use rustix::fs::{Access, access};
 use serde::{Deserialize, Serialize};
 
@@ -18,12 +18,16 @@ use super::{Counters, Remarks};
 use crate::requests::files::Extent;
 use crate::requests::host::iptables::IpVersion;
 use crate::requests::host::mounts::Mounts;
+use crate::requests::host::tools::ToolOutput;
 use crate::requests::host::{self, lasting, paths, tools, volatile};
 use crate::requests::{Effect, Exchange, Request};
-use crate::requests::{busy, layers, unsupported};
+use crate::requests::{OWN_PROGRAM, busy, layers, unsupported};
 
 /// The end of a log that is saved. A reset loses only the writes of the last half minute.
 const SAVED_LOG_BYTES: u64 = 4_000_000;
+
+/// The time for the reply to leave the host before it goes down.
+const REPLY_TIME: Duration = Duration::from_millis(200);
 
 /// The kind and the place of each folder's file system, below the injector's.
 fn describe_disks(folders: &[String]) -> Result<Vec<(String, PathBuf)>> {
@@ -202,23 +206,62 @@ impl Request for BeginReboot {
     const EFFECT: Effect = Effect::Once;
 
     fn apply(self, _: &Exchange) -> Result<()> {
-        std::thread::spawn(move || {
-            std::thread::sleep(Duration::from_millis(200));
-            if self.is_hard {
-                return Ok(fs::write("/proc/sysrq-trigger", "b")?);
-            }
-            let mut reboot = tools::command(if Path::new("/run/systemd/system").is_dir() {
-                &["systemctl", "reboot"][..]
-            } else {
-                &["reboot"]
-            });
-            reboot
-                .stdin(Stdio::null())
-                .stdout(Stdio::null())
-                .stderr(Stdio::null());
-            tools::start_detached(reboot)
-        });
-        Ok(())
+        paths::remove(&failure_file())?;
+        // The harness closes its connection while it waits, which ends the agent.
+        let mode = if self.is_hard { "reset" } else { "reboot" };
+        let mut reboot = tools::command(&[OWN_PROGRAM, mode]);
+        reboot
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null());
+        tools::start_detached(reboot)
+    }
+}
+
+fn failure_file() -> PathBuf {
+    volatile("reboot-failure")
+}
+
+/// Runs as a process of its own. It leaves the reason for a failure for [`AskRebootFailure`].
+pub(crate) fn run(is_hard: bool) -> Result<()> {
+    std::thread::sleep(REPLY_TIME);
+    let done = if is_hard {
+        fs::write("/proc/sysrq-trigger", "b").context("cannot write /proc/sysrq-trigger")
+    } else {
+        shut_down(Path::new("/run/systemd/system").is_dir(), tools::attempt)
+    };
+    done.or_else(|error| paths::replace(&failure_file(), 0o600, &format!("{error:#}")))
+}
+
+fn shut_down(has_systemd: bool, attempt: impl Fn(&[&str]) -> Result<ToolOutput>) -> Result<()> {
+    // The inventory has allowed the reboot. Only newer versions of systemd let an inhibitor or a login stop root.
+    let argv: &[&str] = if has_systemd {
+        &["systemctl", "reboot", "--ignore-inhibitors"]
+    } else {
+        &["reboot"]
+    };
+    let output = attempt(argv)?;
+    // The shutdown may end the command with a signal.
+    ensure!(
+        matches!(output.code, Some(0) | None),
+        "`{}` failed: {}",
+        argv.join(" "),
+        output.stderr
+    );
+    Ok(())
+}
+
+/// Why the last [`BeginReboot`] has failed, if it has.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct AskRebootFailure;
+
+impl Request for AskRebootFailure {
+    type Reply = Option<String>;
+    const NAME: &str = "reboot-failure";
+    const EFFECT: Effect = Effect::None;
+
+    fn apply(self, _: &Exchange) -> Result<Option<String>> {
+        Ok(Some(paths::read(&failure_file())?).filter(|why| !why.is_empty()))
     }
 }
 
@@ -295,4 +338,29 @@ pub(super) fn imitate(log: &UndoLog, folder: &Path, loss: Option<PowerLoss>) -> 
         }
     }
     Ok(remarks)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Stands for a `systemctl` that obeys an inhibitor unless it is told not to, and then ends like this.
+    fn shut_down_with(code: Option<i32>) -> Result<()> {
+        shut_down(true, |argv| {
+            let is_inhibited = !argv.contains(&"--ignore-inhibitors");
+            Ok(ToolOutput {
+                code: if is_inhibited { Some(1) } else { code },
+                stdout: Vec::new(),
+                stderr: "Access denied".into(),
+            })
+        })
+    }
+
+    #[test]
+    fn an_inhibitor_does_not_stop_a_reboot_and_a_refusal_is_an_error() {
+        assert!(shut_down_with(Some(0)).is_ok());
+        assert!(shut_down_with(None).is_ok());
+        let error = shut_down_with(Some(1)).unwrap_err().to_string();
+        assert!(error.ends_with("failed: Access denied"), "{error}");
+    }
 }
