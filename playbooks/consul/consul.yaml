@@ -40,6 +40,7 @@ files:
 daemon:
   argv: ["{{ sources.consul }}/bin/consul", agent, -config-file=/var/lib/ordeal/consul.json]
   log: /var/log/ordeal-consul.log
+  stop_log: ["Caught: signal=terminated"]    # it then exits with 1
 
 version:
   http: {address: "http://{{ node.address }}:{{ port }}", path: /v1/agent/self}

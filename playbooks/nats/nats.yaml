@@ -54,6 +54,7 @@ files:
 daemon:
   argv: ["{{ sources['nats-server'] or '/var/lib/ordeal' }}/bin/nats-server", --config, /var/lib/ordeal/nats.conf]
   log: /var/log/ordeal-nats.log
+  stop_log: ["Initiating Shutdown"]    # after SIGTERM, some versions exit with 1
 
 version:
   http: {address: "http://{{ node.address }}:{{ monitor_port }}", path: /varz}

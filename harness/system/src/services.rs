@@ -146,6 +146,7 @@ fn role_of(service: &str, own: Option<RoleDefinition>, serves_by_default: bool) 
         env: [].into(),
         log: format!("/var/lib/ordeal/{service}.log"),
         crash_log: Vec::new(),
+        stop_log: Vec::new(),
         trace: None,
         user: None,
     });

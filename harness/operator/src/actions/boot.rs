@@ -61,6 +61,10 @@ impl Job<'_> {
                 system: system.name.clone(),
                 is_enabled: runs,
                 data: system.data.clone(),
+                stop_log: system
+                    .daemons()
+                    .flat_map(|(_, daemon)| daemon.stop_log.clone())
+                    .collect(),
             })
             .await?)
     }

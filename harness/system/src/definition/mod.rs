@@ -70,7 +70,7 @@ pub struct Definition {
     #[serde(default)]
     pub roles: roles::Roles,
     /// The names, addresses and subnets that the services of a Compose file may reach outside their copy, each with or
-    /// without `:PORT`. Without this key, they may reach all. They never reach this machine or its other containers.
+    /// without `:PORT`. Without this key, they reach nothing. They never reach this machine or its other containers.
     pub outside: Option<Vec<String>>,
     /// The certificates for `https` addresses.
     pub tls: Option<tls::TlsDefinition>,
@@ -220,6 +220,10 @@ pub struct DaemonDefinition {
     /// sanitizer errors.
     #[serde(default)]
     pub crash_log: Vec<String>,
+    /// Strings with which the daemon logs that it was told to stop. In an operated cluster, it then stays down whatever its
+    /// exit code.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stop_log: Vec<String>,
     /// The environment variable that tells the daemon where to write its message trace. It is set
     /// for runs with the flight recorder.
     pub trace: Option<String>,

@@ -81,7 +81,9 @@ pub(crate) fn run(pidfile: &str, is_meant_to_run: fn(&str) -> Result<bool>) -> R
         }
         if !is_expected {
             daemon.record_exit(code_of(status), from..paths::size(&log))?;
-            crashed = is_worth_a_restart(code_of(status)).then_some(process);
+            let has_crashed = is_worth_a_restart(code_of(status))
+                && (status.signal().is_some() || !daemon.has_logged_stop(&log, from)?);
+            crashed = has_crashed.then_some(process);
         }
         Ok(())
     })?;

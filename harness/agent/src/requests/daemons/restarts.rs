@@ -3,6 +3,8 @@
 //! Its parent waits, and then starts a new parent as the agent would. A stop, a kill or a start in the meantime
 //! cancels that. They all take the daemon's lock, so a daemon that was stopped never comes back.
 
+use std::io::Read as _;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
@@ -10,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::family::Family;
 use super::pidfile::Pidfile;
+use crate::requests::files::Extent;
 use crate::requests::host::paths;
 use crate::requests::host::processes::Process;
 
@@ -17,6 +20,8 @@ const DELAY_MAX: Duration = Duration::from_secs(60);
 /// After a daemon has run for this long, the delay begins at one second again.
 const STABLE_AFTER: Duration = Duration::from_secs(60);
 const CANCEL_INTERVAL: Duration = Duration::from_millis(200);
+/// How much a daemon may log while it shuts down.
+const LAST_WORDS_BYTES: u64 = 256 << 10;
 
 /// False if somebody has ended the daemon on purpose, or if its disk has failed: after a failed sync, the page cache
 /// would show it data that the disk lacks.
@@ -63,16 +68,37 @@ impl Pidfile {
         }
     }
 
+    /// The name of the system, without that of a role.
+    fn system(&self) -> String {
+        let name = self.name();
+        name.split('@').next().unwrap_or_default().to_owned()
+    }
+
+    /// True if the daemon has logged, at the end of the life that began at `from`, that it was told to stop. Only the daemon
+    /// sees a signal that it handles, and some then exit with the code of a failure.
+    pub(super) fn has_logged_stop(&self, log: &Path, from: u64) -> Result<bool> {
+        let signs = paths::lines(&Self::named(&self.system()).lasting_file("stop-log"))?;
+        if signs.is_empty() {
+            return Ok(false);
+        }
+        let size = paths::size(log);
+        // A log that has shrunk was rotated.
+        let bytes = size.checked_sub(from).unwrap_or(size).min(LAST_WORDS_BYTES);
+        let mut end = Vec::new();
+        if let Some(mut file) = Extent::LastBytes(bytes).open(log)? {
+            file.read_to_end(&mut end)?;
+        }
+        let end = String::from_utf8_lossy(&end);
+        Ok(signs.iter().any(|sign| end.contains(sign)))
+    }
+
     pub(super) fn restart_after_crash(
         &self,
         crashed: Process,
         mut uptime: Duration,
         is_meant_to_run: fn(&str) -> Result<bool>,
     ) -> Result<()> {
-        let name = self.name();
-        let system = name
-            .split_once('@')
-            .map_or(&*name, |(system, _role)| system);
+        let system = &self.system();
         let is_due = || {
             let is_untouched =
                 Process::read(self.path()) == Some(crashed) && !self.file("halt").exists();

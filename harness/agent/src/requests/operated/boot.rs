@@ -24,6 +24,8 @@ pub struct SetUnit {
     pub system: String,
     pub is_enabled: bool,
     pub data: Vec<String>,
+    /// The strings with which the daemons log that they were told to stop.
+    pub stop_log: Vec<String>,
 }
 
 impl Request for SetUnit {
@@ -114,6 +116,11 @@ impl SetUnit {
             0o644,
             &self.data,
         )?;
+        paths::replace_lines(
+            &Pidfile::named(&self.system).lasting_file("stop-log"),
+            0o600,
+            &self.stop_log,
+        )?;
         paths::replace(&unit, 0o644, &self.unit())?;
         paths::remove(&record_of(&self.system).with_extension("held"))?;
         if rotation.is_dir() {
@@ -202,6 +209,7 @@ mod tests {
             system: "db".into(),
             is_enabled: true,
             data: vec!["/a \"%h\"\nExecStart=x".into()],
+            stop_log: Vec::new(),
         }
         .unit();
         assert!(unit.contains(r#" "/a \"%%h\"\nExecStart=x""#), "{unit}");
