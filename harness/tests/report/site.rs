@@ -3,8 +3,9 @@
 use std::fmt::Write as _;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
+use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
-use std::process::Child;
+use std::process::{Child, Command};
 
 use ordeal_checker::history::segments;
 use serde_json::json;
@@ -12,7 +13,7 @@ use tempfile::TempDir;
 
 use crate::browser::Browser;
 use crate::fixture::{Broken, Plan};
-use crate::support::{Run, assert_contains, ordeal, read_json};
+use crate::support::{Run, assert_contains, has_root, install, ordeal, read_json};
 
 struct Server {
     store: TempDir,
@@ -71,6 +72,54 @@ impl Drop for Server {
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
+}
+
+#[test]
+fn only_the_owner_and_the_token_get_pages() {
+    if !has_root() {
+        return;
+    }
+    install("curl", "curl");
+    let store = tempfile::tempdir().unwrap();
+    let mut process = ordeal("serve --listen 127.0.0.1:0 --store")
+        .arg(store.path())
+        .env_remove("SUDO_UID")
+        .start();
+    let mut lines = BufReader::new(process.stderr.take().unwrap()).lines();
+    let mut next_url = || {
+        let line = lines.next().unwrap().unwrap();
+        let url = line.split(' ').find(|word| word.starts_with("http"));
+        url.unwrap().to_owned()
+    };
+    let plain = next_url();
+    let with_token = next_url();
+    let server = Server {
+        store,
+        process,
+        address: plain.split('/').nth(2).unwrap().to_owned(),
+    };
+
+    // With `--cookie`, curl sends the cookies of one answer with its next request.
+    let statuses = |user: u32, urls: &[&str]| {
+        let mut curl = Command::new("curl");
+        curl.args([
+            "-qs",
+            "--noproxy",
+            "*",
+            "--cookie",
+            "",
+            "--write-out",
+            "%{stderr}%{http_code} ",
+        ]);
+        curl.args(urls).uid(user).current_dir("/").exits(0).stderr
+    };
+    let nobody = 65534;
+    assert_eq!(statuses(0, &[&plain]), "200 ");
+    assert_eq!(
+        statuses(nobody, &[&plain, &server.url("?token=0")]),
+        "403 403 "
+    );
+    assert_eq!(statuses(nobody, &[&with_token, &plain]), "200 200 ");
 }
 
 #[test]

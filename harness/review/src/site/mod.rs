@@ -3,6 +3,7 @@
 //! The pages are rendered here, and load nothing from elsewhere. [`serve`] answers a browser,
 //! [`export()`] writes the same pages to a folder.
 
+mod access;
 mod campaign;
 mod comparison;
 mod export;

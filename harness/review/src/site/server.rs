@@ -1,5 +1,5 @@
 //! The web server: reads the store, never changes it, and answers only requests that name it as their
-//! host.
+//! host, and that come from its owner or have its token.
 //!
 //! Checking the host protects against DNS rebinding.
 
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use http::header::{CONTENT_TYPE, HOST, LOCATION};
+use http::header::{CONTENT_TYPE, HOST, LOCATION, SET_COOKIE};
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::Full;
 use hyper::body::Incoming;
@@ -21,6 +21,7 @@ use ordeal_store::RunFolder;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 
+use super::access::Access;
 use super::pages::{self, Query};
 use super::summary::{RunSummary, findings, runs};
 use super::{files, finding, hunt};
@@ -35,14 +36,15 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 struct Site {
     store: PathBuf,
     address: SocketAddr,
+    access: Access,
     rendering: Semaphore,
 }
 
-/// Serves the runs of a store until the process ends. Calls `ready` with the address.
+/// Serves the runs of a store until the process ends. Calls `ready` with the address and the token.
 pub async fn serve(
     store: PathBuf,
     listen: SocketAddr,
-    ready: impl FnOnce(SocketAddr),
+    ready: impl FnOnce(SocketAddr, &str),
 ) -> Result<()> {
     let listener = TcpListener::bind(listen).await;
     let listener = listener
@@ -51,20 +53,25 @@ pub async fn serve(
     let site = Arc::new(Site {
         store,
         address,
+        access: Access::new(address),
         rendering: Semaphore::new(PAGES_MAX),
     });
     // From now on, only new runs are read. The first page shows an error.
     let _ = runs(&site.store);
-    ready(address);
+    ready(address, &site.access.token);
     loop {
         // Fails for clients that have gone already, and if there are too many open files.
-        let Ok((stream, _)) = listener.accept().await else {
+        let Ok((stream, peer)) = listener.accept().await else {
             tokio::time::sleep(Duration::from_millis(50)).await;
             continue;
         };
         let site = Arc::clone(&site);
         tokio::spawn(async move {
-            let service = service_fn(|request| answer(Arc::clone(&site), request));
+            // If the kernel does not tell, the client needs the token.
+            let is_owner = stream
+                .local_addr()
+                .is_ok_and(|local| matches!(site.access.is_owner(local, peer), Ok(true)));
+            let service = service_fn(|request| answer(Arc::clone(&site), is_owner, request));
             let mut server = http1::Builder::new();
             server
                 .timer(TokioTimer::new())
@@ -77,6 +84,7 @@ pub async fn serve(
 
 async fn answer(
     site: Arc<Site>,
+    is_owner: bool,
     request: Request<Incoming>,
 ) -> http::Result<Response<Full<Bytes>>> {
     let host = request
@@ -85,14 +93,24 @@ async fn answer(
         .and_then(|host| host.to_str().ok());
     let (mut response, mut policy, mut is_html) =
         (Response::builder(), content_security_policy(), false);
+    let brings_token = site.access.has_token_in_query(&request);
+    if brings_token {
+        response = response.header(SET_COOKIE, site.access.cookie());
+    }
+    let is_allowed = is_owner || brings_token || site.access.has_token_in_cookie(&request);
+
     let (status, page) = if !host.is_some_and(|host| is_own(host, site.address)) {
         (StatusCode::MISDIRECTED_REQUEST, "unknown host".to_owned())
+    } else if !is_allowed {
+        let advice = "open the address with the token that `ordeal serve` has printed";
+        (StatusCode::FORBIDDEN, advice.to_owned())
     } else if ![Method::GET, Method::HEAD].contains(request.method()) {
         (StatusCode::METHOD_NOT_ALLOWED, "only GET".to_owned())
     } else {
         let path = percent_decode(request.uri().path());
         let query = request.uri().query().unwrap_or_default().as_bytes();
-        let query: Query = form_urlencoded::parse(query).into_owned().collect();
+        let mut query: Query = form_urlencoded::parse(query).into_owned().collect();
+        query.retain(|(name, _)| name != "token");
         let _rendering = site.rendering.acquire().await;
         let store = site.store.clone();
         let rendering = tokio::task::spawn_blocking(move || content(&store, &path, &query));

@@ -17,7 +17,7 @@ use crate::cli::{Context, Exit};
     ordeal serve --store /mnt/nightly --listen 127.0.0.1:9000\n  \
     ordeal serve --export public")]
 pub(super) struct Serve {
-    /// Address to listen on. Anyone who can connect can read the store
+    /// Address to listen on. Other users and machines need the token in the printed address
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:8077")]
     listen: SocketAddr,
 
@@ -34,8 +34,18 @@ impl Serve {
             context.print(&index, format!("{}: {runs} runs", index.display()))?;
             return Ok(Exit::Valid);
         }
-        let ready = |address| note(format_args!("http://{address}/  (press Ctrl-C to stop)"));
-        block_on(site::serve(context.store.clone(), self.listen, ready))?;
+        block_on(site::serve(context.store.clone(), self.listen, announce))?;
         Ok(Exit::Valid)
+    }
+}
+
+fn announce(address: SocketAddr, token: &str) {
+    let with_token = format!("http://{address}/?token={token}");
+    if address.ip().is_loopback() {
+        note(format_args!(
+            "http://{address}/  (press Ctrl-C to stop)\nfrom another account: {with_token}"
+        ));
+    } else {
+        note(format_args!("{with_token}  (press Ctrl-C to stop)"));
     }
 }
