@@ -9,6 +9,7 @@
 //! - it was replaced, for example by moving `FOLDER.before-ordeal` back;
 //! - it is a file other than a log, and was changed after the run or deployment;
 //! - it is a folder into which older files were moved, or files of `FOLDER.before-ordeal` were copied;
+//! - it is a folder in which files were added or changed after a run;
 //! - it is a folder whose `FOLDER.before-ordeal` is gone or empty;
 //! - it has no proof, because an earlier release wrote it.
 //!
@@ -23,9 +24,11 @@ use ordeal_agent::requests::footprint::{
     ChangePaths, CheckPaths, Footprint, ListFootprint, PathAction, PathReport, RemovalStage,
     RemoveFootprint, SystemPaths,
 };
+use ordeal_control::cluster::Kind;
 use ordeal_control::daemon::Daemon;
 use ordeal_control::{Call, Session, packages};
 
+use super::operated::Purpose;
 use super::{Deployment, trace_file};
 use crate::{Node, System};
 
@@ -165,6 +168,35 @@ impl System {
 }
 
 impl Deployment {
+    /// True for a run on hosts that outlast it, and that others may use.
+    fn is_run_on_shared_hosts(&self) -> bool {
+        matches!(self.purpose, Purpose::Test)
+            && !matches!(self.control.kind(), Kind::Lab | Kind::Services)
+    }
+
+    /// Sets the data folders of a node aside, unless all their files are known to be a run's.
+    pub(super) async fn keep_unlisted(&self, node: &Node) -> Result<()> {
+        // A deployment that is placed again knows its own files.
+        if self.is_run_on_shared_hosts() && !self.emptied.lock().await.contains(&node.name) {
+            let paths = Paths::folders(&self.system.definition.data);
+            paths
+                .change(self.session(&node.name), PathAction::KeepUnlisted)
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Lists what a run leaves in the data folders of a node, so that the next run may delete it. Stop the daemon first.
+    pub(super) async fn list_leftovers(&self, node: &str) -> Result<()> {
+        if self.is_run_on_shared_hosts() && self.emptied.lock().await.contains(node) {
+            let paths = Paths::folders(&self.system.definition.data);
+            paths
+                .change(self.session(node), PathAction::ListLeftovers)
+                .await?;
+        }
+        Ok(())
+    }
+
     /// Takes over the data folders and files of a node, before any of them is written.
     pub(super) async fn claim(&self, node: &Node) -> Result<()> {
         let paths = Paths::of(&self.system, node)?;

@@ -219,3 +219,90 @@ faults:
     });
     assert_eq!(left, [""; 0]);
 }
+
+#[test]
+fn a_run_deletes_only_what_a_run_has_left() {
+    let Some(hosts) = Hosts::up_with(1, &[]) else {
+        return;
+    };
+    let run = || {
+        hosts
+            .ordeal("run test.yaml --on hosts.yaml")
+            .attempt()
+            .text()
+    };
+    let kept = || {
+        hosts
+            .sh("n1", "grep -rhs precious /srv /var/lib/ordeal | sort -u")
+            .stdout
+    };
+    for data in ["/srv/data", "/var/lib/ordeal/idle"] {
+        write_system(&hosts, data);
+        run();
+        let again = run();
+        assert!(!again.contains("WARN"), "{again}");
+
+        // The last one is as after a run that was killed.
+        for change in [
+            "rm ours; echo precious $PWD 1 >theirs",
+            "echo precious $PWD 2 >>ours",
+            "echo precious $PWD 3 >theirs; rm /var/lib/ordeal/proofs/*.left",
+        ] {
+            hosts.sh_on_each(&format!("cd {data}; {change}"));
+            let before = kept();
+            let output = run();
+            assert_eq!(kept(), before, "{change}: {output}");
+            assert_eq!(hosts.sh("n1", &format!("cat {data}/*")).stdout, "ours\n");
+        }
+    }
+
+    hosts.sh_on_each("echo precious 4 >/srv/data/late");
+    write_system(&hosts, "/srv/data");
+    run();
+    hosts.sh_on_each("echo precious 5 >/srv/data/late");
+    let before = kept();
+    uninstall(&hosts).exits(0);
+    assert_eq!(kept(), before);
+}
+
+#[test]
+fn a_daemon_that_has_logged_its_stop_stays_down_whatever_its_exit_code() {
+    let Some(hosts) = Hosts::up_with(1, &[]) else {
+        return;
+    };
+    let daemon = r#"daemon:
+  argv: [sh, -c, "trap 'echo told to stop; exit 1' TERM; trap 'exit 1' USR1; echo $$ >/run/idle; while sleep 0.1; do :; done"]
+  stop_log: [told to stop]
+  log: /var/log/idle.log"#;
+    let plain = SYSTEM.lines().find(|line| line.starts_with("daemon:"));
+    let system = SYSTEM.replace(plain.unwrap(), daemon);
+    hosts
+        .folder
+        .write("idle.yaml", system.replace("DATA", "/srv/data"));
+    hosts.sh_on_each("mkdir -p /run/systemd/system");
+    let signal = |name: &str| {
+        wait_until("the daemon runs", || {
+            hosts.sh("n1", "test -s /run/idle").code == Some(0)
+        });
+        hosts.sh_on_each(&format!(
+            "id=$(cat /run/idle); rm /run/idle; kill -{name} $id"
+        ));
+    };
+    let cluster = |verb: &str| {
+        hosts.ordeal(&format!(
+            "cluster {verb} --system ./idle.yaml --on hosts.yaml"
+        ))
+    };
+    cluster("deploy").exits(0);
+
+    signal("TERM");
+    wait_until("no parent is left", || {
+        hosts.sh("n1", "pgrep -x -r R,S,D ordeal-parent").code == Some(1)
+    });
+    assert!(!hosts.path("n1", "/run/idle").exists());
+
+    // The line of the earlier life does not excuse a crash.
+    cluster("start").exits(0);
+    signal("USR1");
+    wait_until("it is restarted", || hosts.path("n1", "/run/idle").exists());
+}

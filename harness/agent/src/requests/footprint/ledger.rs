@@ -271,6 +271,9 @@ impl Ledger {
             }
             Some(proof) if proof.kind != PathKind::Data || !has_content(path)? => None,
             Some(proof) if has_older(path, proof.since)? => Some("older files were moved into it"),
+            _ if self.has_only_leftovers(path)? == Some(false) => {
+                Some("files were added or changed after the last run")
+            }
             _ if self.is_recorded(Mark::Moved, path)?
                 && !(has_content(earlier)? && files_in(path)?.is_disjoint(&files_in(earlier)?)) =>
             {

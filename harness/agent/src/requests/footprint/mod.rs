@@ -1,6 +1,7 @@
 //! Keeps a ledger of the paths that Ordeal writes to on a host, and deletes nothing else.
 
 mod ledger;
+mod leftovers;
 mod obstacles;
 mod removal;
 mod taking;

@@ -33,6 +33,10 @@ pub enum PathAction {
     Empty,
     /// The same, but moves their files away.
     Keep,
+    /// Before a run's claim: moves the files of Ordeal's folders away, unless a run has left them all.
+    KeepUnlisted,
+    /// After a run: lists what it leaves in the folders.
+    ListLeftovers,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -164,7 +168,14 @@ impl Ledger {
             all.each(&mut |kind, _, real| self.adopt(kind, real))?;
             return Ok(PathReport::default());
         }
+        if action == PathAction::ListLeftovers {
+            all.each(&mut |_, _, real| self.list_leftovers(real))?;
+            return Ok(PathReport::default());
+        }
         let mut report = self.check(all, action)?;
+        if action == PathAction::KeepUnlisted {
+            return self.keep_unlisted(all, report.refused);
+        }
         if !report.refused.is_empty() {
             return Ok(report);
         }
@@ -193,6 +204,29 @@ impl Ledger {
                 report.set_aside.push(paths::text(&self.set_aside(real)?));
             }
             self.empty(real)
+        })?;
+        Ok(report)
+    }
+
+    /// The claim deals with the folders that are not Ordeal's.
+    fn keep_unlisted(&self, all: &SystemPaths, refused: Vec<String>) -> Result<PathReport> {
+        let mut report = PathReport {
+            refused,
+            ..PathReport::default()
+        };
+        if !report.refused.is_empty() {
+            return Ok(report);
+        }
+        all.each(&mut |_, _, real| {
+            if self.is_ours(real)?
+                && has_content(real)?
+                && self.has_only_leftovers(real)? != Some(true)
+            {
+                let to = self.set_aside(real)?;
+                report.moved.push((paths::text(real), paths::text(&to)));
+                self.empty(real)?;
+            }
+            Ok(())
         })?;
         Ok(report)
     }
@@ -229,6 +263,7 @@ impl Ledger {
             self.unrecord(mark, path)?;
             self.prove(kind, path, self.claim_time()?)?;
         }
+        self.forget_leftovers(path)?;
         self.record(mark, path)?;
         Ok(needs_proof)
     }
