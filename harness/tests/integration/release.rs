@@ -8,7 +8,7 @@ use std::sync::mpsc::{Receiver, channel};
 
 use serde_json::{Value, json};
 
-use crate::support::{Lab, Run, assert_contains, built, install, read, repository};
+use crate::support::{Folder, Lab, Run, assert_contains, built, install, read, repository};
 
 const RELEASE: &str = concat!(
     "owner/ordeal/releases/download/v",
@@ -222,6 +222,37 @@ fn serve_comments() -> (String, Receiver<(String, String)>) {
         }
     });
     (url, comments)
+}
+
+#[test]
+fn an_artifact_lacks_the_files_that_have_secrets() {
+    let folder = Folder::new();
+    for run in ["plain", "secret"] {
+        let write = |name: &str, text: &str| {
+            folder.write(&format!("ordeal-store/{run}/{name}"), text);
+        };
+        let unmasked = Vec::from_iter((run == "secret").then_some("systems/log in.sh"));
+        write(
+            "setup.json",
+            &format!("{:#}", json!({"nodes": 1, "unmasked": unmasked})),
+        );
+        write("run.json", if run == "secret" { "********" } else { "" });
+        write("systems/log in.sh", "");
+        write("systems/key", "-----BEGIN EC PRIVATE KEY-----\n");
+        write("data/n1.tar.gz", "");
+    }
+    let script = r#"eval "$(sed -n '/^publish()/,/^}/p' "$0")"; mkdir -p ordeal-report/runs
+        publish ordeal-store/plain; publish ordeal-store/secret
+        find ordeal-report/runs -type f ! -name '*.json' -printf '%P\n' | sort"#;
+    let published = Command::new("bash")
+        .args(["-c", script])
+        .arg(repository(".github/actions/ordeal/run"))
+        .current_dir(folder.path())
+        .exits(0);
+    assert_eq!(
+        published.stdout,
+        "plain/data/n1.tar.gz\nplain/systems/log in.sh\n"
+    );
 }
 
 #[test]
