@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::Cluster;
 use crate::digest::sha256;
-use crate::{journal, user_state};
+use crate::{journal, secrets, user_state};
 
 pub const FILE: &str = "by-hand.jsonl";
 
@@ -144,15 +144,14 @@ impl OperatorAction {
             at_ns: crate::wall_clock::unix_ns(),
             outcome,
         };
-        let mut line = serde_json::to_vec(&event)?;
-        line.push(b'\n');
+        let line = secrets::mask(&serde_json::to_string(&event)?).into_owned() + "\n";
         let mut options = File::options();
         // A single append, so that concurrent commands do not interleave their lines.
         options
             .create(true)
             .append(true)
             .open(folder.join(FILE))?
-            .write_all(&line)
+            .write_all(line.as_bytes())
     }
 }
 

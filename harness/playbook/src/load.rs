@@ -70,16 +70,17 @@ fn resolved(playbook: Playbook) -> Playbook {
 /// Loads a playbook and checks it. `set` overrides the defaults of its parameters, and with names
 /// such as `system.port` those of its system. The prefix is only needed if both have the name.
 pub fn load(file: &Path, set: &BTreeMap<String, String>) -> Result<Loaded, YamlError> {
-    let source = Source::read(&find(file)?)?;
+    let mut source = Source::read(&find(file)?)?;
     if let Ok(Document::System) = source.kind() {
         let message = "this file describes a system, not a playbook";
         let hint = format!("try it with `ordeal try {}`", file.display());
         return Err(source.at(None, message.into(), Some(hint)));
     }
     if source.text.contains(secrets::MASK) {
-        let message = "the secret parameters of this copy are not stored";
-        let hint = "run the original playbook";
-        return Err(source.at(None, message.into(), Some(hint.into())));
+        source.text = secrets::originals::recall(&source.file).map_err(|why| {
+            let message = format!("the secret parameters of this copy are not stored: {why}");
+            source.at(None, message, Some("run the original playbook".into()))
+        })?;
     }
     let (mut defaults, mut included) = (BTreeMap::new(), Vec::new());
     add_defaults(&source, set, 0, &mut defaults, &mut included)?;
@@ -201,14 +202,7 @@ fn resolve(
     parameters: &BTreeMap<String, String>,
     depth: usize,
 ) -> Result<Source, YamlError> {
-    for (at, name) in source.parse::<Head>()?.secrets.iter().enumerate() {
-        let value = parameters
-            .get(name)
-            .ok_or("no parameter has this name".into());
-        let added = value.and_then(|value| secrets::add(value));
-        let path = ["secrets".into(), at.into()];
-        added.map_err(|why| source.error(&path, format!("secret `{name}`: {why}")))?;
-    }
+    register_secrets(source, parameters)?;
     let source = &parameters::substitute(source, parameters)?;
     let is_inherited = |key: &str| key != "name" && !HEAD_KEYS.contains(&key);
     let head: Head = source.parse()?;
@@ -238,6 +232,30 @@ fn resolve(
     }
     merged.text = without_head(&merged.text);
     Ok(merged)
+}
+
+fn register_secrets(
+    source: &Source,
+    parameters: &BTreeMap<String, String>,
+) -> Result<(), YamlError> {
+    for (at, name) in source.parse::<Head>()?.secrets.iter().enumerate() {
+        if !parameters.contains_key(name) {
+            let message = format!("secret `{name}`: no parameter has this name");
+            return Err(source.error(&["secrets".into(), at.into()], message));
+        }
+        secrets::declare(name);
+    }
+    for (name, value) in parameters {
+        let found = secrets::find(name, value);
+        secrets::require_unmasked(&found).map_err(|why| {
+            let path = ["parameters".into(), name.as_str().into()];
+            source.error(&path, format!("secret `{name}`: {why}"))
+        })?;
+        for secret in found {
+            secrets::add_substituted(&secret);
+        }
+    }
+    Ok(())
 }
 
 /// Replaces each `---` and `...` after the document with an empty line, so that keys can be appended.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ordeal_control::secrets;
 use ordeal_yaml::source::{Source, Step};
 use ordeal_yaml::{scalar, shorthand};
 use schemars::JsonSchema;
@@ -59,7 +60,14 @@ impl SystemRef {
 pub fn system_parameters(set: &BTreeMap<String, String>) -> BTreeMap<String, Value> {
     let named = set.iter().map(|(name, value)| {
         let name = name.strip_prefix(OF_SYSTEM).unwrap_or(name);
-        (name.to_owned(), setting(value))
+        // As YAML, a password such as `007` would become another one.
+        let is_literal = secrets::is_literal(name, value);
+        let value = if is_literal {
+            value.as_str().into()
+        } else {
+            setting(value)
+        };
+        (name.to_owned(), value)
     });
     named.collect()
 }

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use clap::Args;
+use ordeal_control::secrets::given::Origin;
 use serde_json::Value;
 
 #[derive(Debug, Args)]
 pub(super) struct Set {
-    /// Set a parameter of the playbook, or else of its system; system.NAME always means the system
+    /// Set a parameter of the playbook, or else of its system; system.NAME always means the system.
+    /// NAME:file=PATH and NAME:env=VARIABLE read the value from there
     #[arg(long = "set", value_name = "NAME=VALUE", value_parser = parameter)]
     values: Vec<(String, String)>,
 }
@@ -20,9 +22,13 @@ impl Set {
     }
 }
 
+/// Reads `NAME=VALUE`, `NAME:file=PATH` or `NAME:env=VARIABLE`.
 pub(super) fn parameter(text: &str) -> Result<(String, String), String> {
     let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
-    Ok((name.to_owned(), value.to_owned()))
+    match Origin::of_setting(name, value) {
+        Some((name, origin)) => Ok((name.to_owned(), origin.read()?)),
+        None => Ok((name.to_owned(), value.to_owned())),
+    }
 }
 
 /// Part `number` of `of`, counted from 1.

@@ -37,6 +37,21 @@ const STYLES: [&str; 5] = [
 /// A status that is shown repeatedly begins with this: it moves to the top left, and clears the screen.
 pub(super) const CLEAR: &str = "\x1b[H\x1b[2J";
 
+/// The writer of the log. It gets each event in one piece.
+struct MaskedStderr;
+
+impl Write for MaskedStderr {
+    fn write(&mut self, event: &[u8]) -> std::io::Result<usize> {
+        let text = String::from_utf8_lossy(event);
+        std::io::stderr().write_all(secrets::mask(&text).as_bytes())?;
+        Ok(event.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        std::io::stderr().flush()
+    }
+}
+
 /// Options that all commands accept.
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Global options")]
@@ -141,7 +156,7 @@ impl Context {
         let named = std::env::var("ORDEAL_LOG").ok();
         let filter = named.as_deref().and_then(parse).or_else(|| parse(level));
         let layer = fmt::layer()
-            .with_writer(std::io::stderr)
+            .with_writer(|| MaskedStderr)
             .with_ansi(color)
             .with_target(global.verbose > 1);
         tracing_subscriber::registry()
@@ -277,8 +292,7 @@ impl Context {
     pub(super) fn print_error(&self, error: &anyhow::Error) -> Exit {
         let exit = Exit::of_error(error);
         // Errors may quote input of any length.
-        let message = shortened(format!("{error:#}"), 8_000);
-        let message = secrets::mask(&message);
+        let message = shortened(secrets::mask(&format!("{error:#}")).into_owned(), 8_000);
         if self.owes_json() {
             print_json_error(&message, exit);
             return exit;

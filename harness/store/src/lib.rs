@@ -458,7 +458,7 @@ mod tests {
     fn the_files_of_a_run_contain_no_secrets() {
         let store = tempfile::tempdir().unwrap();
         let run = RunFolder::create(store.path(), "quick").unwrap();
-        secrets::add("a password").unwrap();
+        secrets::add("a password");
         let record = serde_json::json!({"parameters": {"password": "a password"}});
         run.write_json("run.json", &record).unwrap();
         let stored: serde_json::Value = run.read_json("run.json").unwrap();

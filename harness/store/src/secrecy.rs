@@ -19,10 +19,10 @@ const CHUNK_BYTES: u64 = 1 << 20;
 /// Chunks overlap by this much, so that no secret is split.
 const OVERLAP_BYTES: usize = 16 << 10;
 
-fn has_secret(path: &Path) -> io::Result<bool> {
+fn has_secret(path: &Path, mask: fn(&str) -> Cow<'_, str>) -> io::Result<bool> {
     let (file, mut chunk) = (File::open(path)?, Vec::new());
     while (&file).take(CHUNK_BYTES).read_to_end(&mut chunk)? > 0 {
-        if let Cow::Owned(_) = secrets::mask(&String::from_utf8_lossy(&chunk)) {
+        if let Cow::Owned(_) = mask(&String::from_utf8_lossy(&chunk)) {
             return Ok(true);
         }
         chunk.drain(..chunk.len().saturating_sub(OVERLAP_BYTES));
@@ -31,6 +31,19 @@ fn has_secret(path: &Path) -> io::Result<bool> {
 }
 
 impl RunFolder {
+    /// Writes a playbook or a system file without its secrets, which only this user can get back.
+    pub fn write_yaml(&self, name: &Path, text: &str) -> Result<()> {
+        let file = self.path.join(name);
+        let masked = secrets::mask_yaml(text);
+        fs::create_dir_all(file.parent().unwrap_or(&self.path))
+            .and_then(|()| fs::write(&file, &masked))
+            .with_context(|| format!("cannot write {}", file.display()))?;
+        if masked != text {
+            secrets::originals::keep(&file, text);
+        }
+        Ok(())
+    }
+
     /// Masks the logs, and lists the other files with a secret in [`Setup::unmasked`].
     pub fn seal(&self) -> Result<()> {
         if !secrets::exist() {
@@ -47,14 +60,16 @@ impl RunFolder {
                 for entry in fs::read_dir(&path).with_context(failed)? {
                     waiting.push(name.join(entry?.file_name()));
                 }
-            } else if path.is_file() && has_secret(&path).with_context(failed)? {
-                if name.starts_with("logs") {
-                    let log = fs::read(&path).with_context(failed)?;
-                    fs::write(&path, &*secrets::mask(&String::from_utf8_lossy(&log)))
-                        .with_context(failed)?;
-                } else {
+            } else if !name.starts_with("logs") {
+                if path.is_file() && has_secret(&path, secrets::mask).with_context(failed)? {
                     setup.unmasked.insert(name);
                 }
+            } else if path.is_file()
+                && has_secret(&path, secrets::mask_foreign).with_context(failed)?
+            {
+                let log = fs::read(&path).with_context(failed)?;
+                let log = String::from_utf8_lossy(&log);
+                fs::write(&path, &*secrets::mask_foreign(&log)).with_context(failed)?;
             }
         }
         self.write_json(Setup::FILE, &setup)

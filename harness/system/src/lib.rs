@@ -25,6 +25,7 @@ mod portable;
 mod probe;
 pub mod program;
 mod roles;
+mod secrecy;
 mod services;
 pub mod shipped;
 mod sources;

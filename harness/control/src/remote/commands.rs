@@ -11,6 +11,7 @@ use super::link::{Streams, Unanswered};
 use super::requests::{Encoded, OUTPUT_BYTES_MAX};
 use super::{ControlError, Session};
 use crate::cluster::Access;
+use crate::secrets;
 
 /// The default timeout of a command.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -70,7 +71,8 @@ impl Call {
             Some((first, _)) => format!("{first} …"),
             None => part.clone(),
         };
-        self.argv.iter().map(part).collect::<Vec<_>>().join(" ")
+        let words: Vec<String> = self.argv.iter().map(part).collect();
+        secrets::mask_foreign(&words.join(" ")).into_owned()
     }
 }
 
@@ -236,7 +238,8 @@ impl Session {
             status: output
                 .code
                 .map_or("killed".into(), |code| format!("exit {code}")),
-            output: message.map_or("no output", |text| text.trim()).to_owned(),
+            output: secrets::mask_foreign(message.map_or("no output", |text| text.trim()))
+                .into_owned(),
         })
     }
 }

@@ -190,13 +190,11 @@ impl ClusterLock {
 
 impl Holder {
     pub fn this_command() -> Self {
-        let arguments = std::env::args().skip(1);
-        let words = std::iter::once("ordeal".to_owned()).chain(arguments);
         let user = nix::unistd::User::from_uid(nix::unistd::getuid());
         let host = nix::unistd::gethostname().unwrap_or_default();
         let since = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         Self {
-            command: secrets::mask(&words.collect::<Vec<_>>().join(" ")).into_owned(),
+            command: format!("ordeal {}", secrets::typed_arguments()),
             user: user.ok().flatten().map_or_else(String::new, |it| it.name),
             host: host.to_string_lossy().into_owned(),
             pid: std::process::id(),

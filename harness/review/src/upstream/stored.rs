@@ -16,7 +16,7 @@ const STAND_IN: &str = "SecretOfTheRun";
 
 /// The settings of a run, and its system as it was deployed.
 pub(super) fn read(report: &Report) -> Result<(Setup, System)> {
-    secrets::add(STAND_IN).expect("it is long enough");
+    secrets::add(STAND_IN);
     let folder = &report.folder;
     let mut setup = folder.setup.clone().unwrap_or_default();
     let StoredSystem { file, nodes } = match setup.system.clone() {

@@ -5,6 +5,7 @@
 mod stored;
 mod templates;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ use crate::definition::extends::{self, Bases};
 use crate::definition::parameters::check_parameters;
 use crate::template::Engine;
 use crate::tls::Tls;
-use crate::{Node, Services, System, roles, services};
+use crate::{Node, Services, System, roles, secrecy, services};
 
 /// Compiles a system file for a cluster with these nodes. The caller reports mistakes in `with`, with
 /// [`check_parameters`].
@@ -27,10 +28,23 @@ pub fn compile(
     with: &BTreeMap<String, serde_json::Value>,
     nodes: Vec<Node>,
 ) -> Result<System, YamlError> {
+    let source = &*with_secrets(source);
     let Some((merged, bases)) = extends::merge(source)? else {
         return compile_merged(source, Bases::default(), with, nodes);
     };
     compile_merged(&merged.source, bases, with, nodes).map_err(|error| merged.locate(error))
+}
+
+/// The original of a run's masked copy, if this user has it. Otherwise a masked parameter needs a value.
+fn with_secrets(source: &Source) -> Cow<'_, Source> {
+    let is_masked = source.text.contains(secrets::MASK);
+    match is_masked.then(|| secrets::originals::recall(&source.file)) {
+        Some(Ok(text)) => Cow::Owned(Source {
+            file: source.file.clone(),
+            text,
+        }),
+        _ => Cow::Borrowed(source),
+    }
 }
 
 /// True if a system file, or one that it extends, has a parameter.
@@ -69,13 +83,7 @@ fn compile_merged(
     parameters.extend(definition.typed(with));
     let root = Cursor::root(source);
     root.join("name").check(check_name(&definition.name))?;
-    for (index, name) in definition.secrets.iter().enumerate() {
-        let value = parameters.get(name).and_then(serde_json::Value::as_str);
-        let value = value.ok_or("no string parameter has this name".into());
-        let at = root.join("secrets").join(index);
-        let added = value.and_then(secrets::add);
-        added.map_err(|why| at.error(format!("secret `{name}`: {why}")))?;
-    }
+    secrecy::register(&definition, &parameters, source)?;
     let (sources, mut globals) = crate::sources::choose(&mut definition, &parameters, &root)?;
     let services = services::adopt(&mut definition, &mut nodes, &root)?;
     if services == Services::None {

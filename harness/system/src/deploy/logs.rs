@@ -46,7 +46,7 @@ impl LoggedError {
                     .take(1 + TRACE_LINES)
                     .take_while(|it| it.0 == start);
                 let text = own.map(|it| it.2).collect::<Vec<_>>().join("\n");
-                let text = ordeal_control::secrets::mask(&text).into_owned();
+                let text = ordeal_control::secrets::mask_foreign(&text).into_owned();
                 errors.push(Self { text, start });
             }
         }
@@ -124,7 +124,7 @@ impl Deployment {
         exit: usize,
     ) -> Result<String> {
         let output = part.output(self.session(node), exit).await?;
-        Ok(ordeal_control::secrets::mask(&output).into_owned())
+        Ok(ordeal_control::secrets::mask_foreign(&output).into_owned())
     }
 
     /// The last lines of each log of a node.
@@ -136,7 +136,7 @@ impl Deployment {
                 .read_file(path, Extent::LastBytes(65_536))
                 .await?
                 .unwrap_or_default();
-            let text = ordeal_control::secrets::mask(&end);
+            let text = ordeal_control::secrets::mask_foreign(&end);
             all.extend(
                 text.lines()
                     .skip(text.lines().count().saturating_sub(lines))
@@ -177,7 +177,7 @@ impl Deployment {
                     Err(error) if !error.is_connection() => format!("({error})\n"),
                     end => end?.unwrap_or_default(),
                 };
-                let log = ordeal_control::secrets::mask(&end);
+                let log = ordeal_control::secrets::mask_foreign(&end);
                 std::fs::write(folder.join(format!("{name}.log")), log.as_bytes())?;
                 Ok(())
             });

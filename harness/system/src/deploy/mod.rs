@@ -54,6 +54,8 @@ pub struct Deployment {
     injected: Mutex<BTreeSet<String>>,
     /// The paths on each node whose proofs of ownership this deployment renews.
     claimed: Mutex<BTreeMap<String, footprint::Paths>>,
+    /// The nodes whose data folders this deployment has emptied.
+    emptied: Mutex<BTreeSet<String>>,
     /// The secret that the nodes share. Read or generated on first use.
     secret: OnceCell<String>,
     /// The current settings of each node.
@@ -103,6 +105,7 @@ impl Deployment {
             layers: BTreeSet::new(),
             injected: Mutex::default(),
             claimed: Mutex::default(),
+            emptied: Mutex::default(),
             secret: OnceCell::new(),
             settings,
             digests: BTreeMap::new(),
@@ -295,7 +298,7 @@ impl Deployment {
             if !self.layers.is_empty() {
                 injector::stop(session).await?;
             }
-            Ok(())
+            self.list_leftovers(node).await
         });
         let stopped = join_all(stopping).await;
         self.adopt_all().await;
@@ -331,6 +334,7 @@ impl Deployment {
         injector::stop(session).await?;
         self.system.install_packages(session).await?;
         self.take_over(node).await?;
+        self.keep_unlisted(node).await?;
         self.claim(node).await?;
         match &self.purpose {
             Purpose::Operation { donor: Some(donor) } => self.copy_programs(donor, node).await?,
@@ -404,7 +408,7 @@ impl Deployment {
             if old_files[&file] != text
                 || replaced.iter().any(|it| Path::new(&file).starts_with(it))
             {
-                session.write_file(&file, text, 0o644).await?;
+                new.system.rewrite_file(session, &file, text).await?;
                 changed = true;
             }
         }
@@ -444,8 +448,11 @@ impl Deployment {
         let definition = &settings.system.definition;
         self.adopt(&node.name).await?;
         settings.system.empty_data(session).await?;
+        self.emptied.lock().await.insert(node.name.clone());
         for (file, text) in settings.files()? {
-            session.write_file(&file, text, 0o644).await?;
+            let is_private = settings.system.is_private(&file, &text);
+            let mode = if is_private { 0o600 } else { 0o644 };
+            session.write_file(&file, text, mode).await?;
         }
         settings.system.write_certificate(session, node).await?;
         self.commands(node, &["prepare"], &definition.prepare, settings)

@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use anyhow::{Result, anyhow};
 use minijinja::value::Value;
+use ordeal_agent::requests::daemons::WriteDaemonFile;
+use ordeal_control::Session;
 use ordeal_control::daemon::Daemon;
 
 use super::trace_file;
@@ -30,6 +32,25 @@ impl System {
     /// The files that a deployment writes on a node, by their paths.
     pub fn files_of(self: &Arc<Self>, node: &Node) -> Result<BTreeMap<String, String>> {
         Settings::new(self, node).files()
+    }
+
+    /// Those of these files that have a secret, and that only the daemon's user may read.
+    pub(super) fn private_files_of(self: &Arc<Self>, node: &Node) -> Result<Vec<String>> {
+        let mut files = self.files_of(node)?;
+        files.retain(|file, text| self.is_private(file, text));
+        Ok(files.into_keys().collect())
+    }
+
+    /// Replaces one of these files on a node that is deployed.
+    pub async fn rewrite_file(&self, session: &Session, file: &str, text: String) -> Result<()> {
+        if !self.is_private(file, &text) {
+            return Ok(session.write_file(file, text, 0o644).await?);
+        }
+        let request = WriteDaemonFile {
+            daemon: self.definition.name.clone(),
+            path: file.into(),
+        };
+        Ok(session.feed(request, text.as_bytes()).await?)
     }
 }
 

@@ -95,7 +95,7 @@ impl Probes {
 
     /// The whole outputs of the chores that have failed, and of the responses that a probe could not use.
     pub fn failed_outputs(&self) -> String {
-        self.ledger.outputs()
+        ordeal_control::secrets::mask_foreign(&self.ledger.outputs()).into_owned()
     }
 
     /// Waits until a node is ready. On a timeout, the error includes the last result.

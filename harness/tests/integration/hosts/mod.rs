@@ -5,5 +5,6 @@ mod faults;
 mod footprint;
 mod ownership;
 mod reach;
+mod secrets;
 mod support;
 mod tools;

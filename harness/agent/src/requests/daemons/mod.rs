@@ -9,6 +9,7 @@ mod family;
 pub(crate) mod login;
 pub(crate) mod parent;
 mod pidfile;
+mod private_files;
 mod records;
 mod restarts;
 mod starting;
@@ -24,6 +25,7 @@ pub use container::AgeOfJob;
 pub use exits::{AwaitEnd, AwaitExit, Exit, ReadExitOutput};
 pub use family::{Activity, MeasureActivity};
 pub(crate) use pidfile::Pidfile;
+pub use private_files::WriteDaemonFile;
 pub use records::{DaemonRecords, ForgetDaemon, ListDaemons, RecallDaemon, RegisterDaemon};
 
 use crate::requests::{Effect, Exchange, Request};
