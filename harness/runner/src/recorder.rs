@@ -98,7 +98,7 @@ impl<'a> Line<'a> {
 
     /// The line as a JSON object, without secrets.
     fn encode(self) -> Vec<u8> {
-        let error = self.error.map(secrets::mask);
+        let error = self.error.map(secrets::mask_foreign);
         let line = Line {
             error: error.as_deref(),
             ..self
@@ -166,6 +166,8 @@ impl Recorder {
 
     /// Records an action of the nemesis. Returns its time.
     pub(crate) fn nemesis(&self, f: &str, value: &Value) -> u64 {
+        // An upgrade names its parameters.
+        let value = &secrets::mask_json(value.clone());
         let time_ns = self.record(Line::of(Process::Nemesis, Type::Info, f, value));
         self.flush(time_ns);
         time_ns

@@ -1,14 +1,12 @@
 //! Stores what a run tests: its resolved files, and `setup.json` with its settings and the versions of its servers.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use futures::future::join_all;
-use ordeal_control::secrets::mask_yaml;
+use ordeal_control::secrets::{mask_foreign, mask_json};
 use ordeal_nemesis::Fault;
-use ordeal_playbook::TestCommand;
 use ordeal_playbook::bundle::Bundle;
 use ordeal_store::RunFolder;
 use ordeal_store::record::{ServerVersions, Setup, StoredSystem};
@@ -21,7 +19,7 @@ use super::plan::Plan;
 /// Copies the playbook with everything that it needs. Returns the path of the system file in the copy.
 fn copy_files(plan: &Plan, folder: &RunFolder) -> Result<PathBuf> {
     let bundle = Bundle::new(&plan.loaded, &plan.system)?;
-    folder.write("playbook.yaml", &mask_yaml(&bundle.playbook))?;
+    folder.write_yaml(Path::new("playbook.yaml"), &bundle.playbook)?;
     if let Some(recipe) = &plan.recipe {
         folder.write(Setup::COMPOSE_FILE, &recipe.text())?;
     }
@@ -29,10 +27,7 @@ fn copy_files(plan: &Plan, folder: &RunFolder) -> Result<PathBuf> {
         folder.keep(name, original)?;
     }
     let (name, text) = bundle.system;
-    let file = folder.path().join(&name);
-    fs::create_dir_all(file.parent().unwrap_or(folder.path()))?;
-    fs::write(file, mask_yaml(&text))
-        .with_context(|| format!("cannot write {}", name.display()))?;
+    folder.write_yaml(&name, &text)?;
     Ok(name)
 }
 
@@ -46,9 +41,13 @@ pub(super) fn record_plan(plan: &Plan, folder: &RunFolder) -> Result<()> {
         commands: playbook
             .commands
             .iter()
-            .map(TestCommand::describe)
+            .map(|command| mask_foreign(&command.describe()).into_owned())
             .collect(),
-        faults: playbook.faults.iter().map(|it| json!(it)).collect(),
+        faults: playbook
+            .faults
+            .iter()
+            .map(|it| mask_json(json!(it)))
+            .collect(),
         servers: has_version.then(ServerVersions::default),
         about: playbook.about.clone(),
         about_system: plan.system.definition.about.clone(),
@@ -70,7 +69,7 @@ pub(super) fn record_plan(plan: &Plan, folder: &RunFolder) -> Result<()> {
 
 /// A workload as in a playbook. One that a program defines gets its name, too.
 fn with_kind(load: &Load) -> Value {
-    let mut settings = json!(load);
+    let mut settings = mask_json(json!(load));
     settings["kind"] = load.kind.name().into();
     settings
 }

@@ -230,7 +230,7 @@ impl Runner {
             if text.is_empty() || sdk::is_banner(text) {
                 return;
             }
-            let text = secrets::mask(text).into_owned();
+            let text = secrets::mask_foreign(text).into_owned();
             if last_lines.len() == LINES_QUOTED {
                 last_lines.pop_front();
             }

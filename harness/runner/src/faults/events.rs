@@ -165,7 +165,7 @@ impl Events {
             let (node, mut matched) = nemesis.fired(id).await?;
             // A secret cannot be recognised once a sentence has quoted it.
             for event in &mut matched {
-                event.subject = secrets::mask(&event.subject).into_owned();
+                event.subject = secrets::mask_foreign(&event.subject).into_owned();
             }
             Ok(Trigger {
                 node,

@@ -209,14 +209,17 @@ impl Plan {
     pub fn stored(folder: &RunFolder, is_pinned: bool) -> anyhow::Result<(Plan, Results)> {
         let record: RunRecord = folder.read_json("run.json")?;
         let mut results: Results = folder.read_json("results.json")?;
-        let text = std::fs::read_to_string(folder.file("playbook.yaml"))?;
+        let mut text = std::fs::read_to_string(folder.file("playbook.yaml"))?;
         if text.contains(secrets::MASK) {
-            bail!(
-                "the run has secret parameters, which are not stored; repeat it with `ordeal run {} \
-                 --seed {}` and `--set NAME=VALUE` for each of them",
-                record.playbook,
-                record.seed
-            );
+            text = match secrets::originals::recall(&folder.file("playbook.yaml")) {
+                Ok(original) => original,
+                Err(why) => bail!(
+                    "the run has secret parameters, which are not stored: {why}; repeat it with `ordeal run {} \
+                     --seed {}` and `--set NAME=VALUE` for each of them",
+                    record.playbook,
+                    record.seed
+                ),
+            };
         }
         let source = Source {
             file: folder.file("playbook.yaml"),
@@ -447,7 +450,7 @@ impl Plan {
             system: json!({
                 "name": self.system.definition.name,
                 "file": std::path::absolute(system_file).ok(),
-                "parameters": self.system.parameters,
+                "parameters": secrets::mask_json(json!(self.system.parameters)),
             }),
             workload: workloads.map(|load| load.kind.name().into()).collect(),
             parts: self.parts(),

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+use ordeal_control::secrets::originals;
 use ordeal_playbook::Loaded;
 use ordeal_store::record::{RunRecord, Setup};
 use ordeal_store::{MASK, RunFolder};
@@ -40,7 +41,7 @@ impl Plan {
         let kept = kept.context("the run has kept no system file")?;
         let file = std::path::absolute(run.path().join(kept.file))?;
         anyhow::ensure!(
-            !ordeal_store::is_masked(&file),
+            !ordeal_store::is_masked(&file) || originals::recall(&file).is_ok(),
             "the run's copy of the system file lacks the secrets"
         );
         let mut loaded = self.loaded.clone();

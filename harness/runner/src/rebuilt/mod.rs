@@ -144,7 +144,7 @@ pub struct Rebuilder {
 fn trouble(symptom: Symptom, reason: impl AsRef<str>, has_timed_out: bool) -> Trouble {
     Trouble {
         symptom,
-        reason: secrets::mask(reason.as_ref()).into_owned(),
+        reason: secrets::mask_foreign(reason.as_ref()).into_owned(),
         anomaly: None,
         has_timed_out,
         is_of_harness: false,

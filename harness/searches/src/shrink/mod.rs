@@ -149,7 +149,7 @@ pub fn shrink(
         shrunk,
     };
     folder.write_json(RecipeRecord::FILE, &record)?;
-    folder.write(RECIPE, &recipe(&search.smallest))?;
+    folder.write_yaml(RECIPE.as_ref(), &recipe(&search.smallest))?;
     folder.hand_over();
     Ok(record.shrunk)
 }

@@ -237,12 +237,13 @@ fn command(folder: &Folder) -> String {
         // The copy of the playbook lacks its secrets.
         words.push(run.playbook.clone());
         for (name, value) in &run.parameters {
-            let value = if value.contains(MASK) {
-                "SECRET"
+            let setting = if value.contains(MASK) {
+                let variable = name.trim_start_matches("system.").replace('-', "_");
+                format!("{name}:env={}", variable.to_uppercase())
             } else {
-                value
+                format!("{name}={value}")
             };
-            words.extend(["--set".to_owned(), format!("{name}={value}")]);
+            words.extend(["--set".to_owned(), setting]);
         }
     } else {
         let copy = folder.absolute().join("playbook.yaml");
