@@ -10,7 +10,7 @@ use anyhow::Context as _;
 use ordeal_control::cluster::{self, Cluster, Host};
 use ordeal_control::digest::sha256;
 use ordeal_control::operator_log::{OperatorAction, Outcome};
-use ordeal_control::user_state;
+use ordeal_control::{secrets, user_state};
 use ordeal_store::exit::{Exit, UsageError};
 use ordeal_system::{Node, System, check_parameters};
 use ordeal_yaml::source::Source;
@@ -222,9 +222,8 @@ pub(super) async fn record<T>(
     work: impl Future<Output = anyhow::Result<T>>,
     is_refusal: impl Fn(&anyhow::Error) -> bool,
 ) -> anyhow::Result<T> {
-    let typed: Vec<String> = std::env::args().skip(1).collect();
     let failed = "cannot record the command in the current run";
-    let action = OperatorAction::begin(cluster, &typed.join(" ")).context(failed)?;
+    let action = OperatorAction::begin(cluster, &secrets::typed_arguments()).context(failed)?;
     let done = work.await;
     let outcome = match &done {
         Ok(_) => Outcome::Done,

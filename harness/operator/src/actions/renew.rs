@@ -263,7 +263,7 @@ impl Job<'_> {
         // Other files stay as they are, because some systems rewrite them.
         files.retain(|file, text| old.get(file) != Some(text));
         for (file, text) in files {
-            let write = async { Ok(session.write_file(&file, text, 0o644).await?) };
+            let write = to.rewrite_file(session, &file, text);
             Deployment::change_file(session, &file, write).await?;
         }
         let daemon = self.operator.as_member(daemon);

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::future::join_all;
 use ordeal_agent::requests::facts::{ExamineProcesses, RunningProcess};
 use ordeal_control::names::join;
+use ordeal_control::secrets;
 
 use super::{Health, HealthState};
 use crate::Operator;
@@ -167,9 +168,11 @@ impl Operator<'_> {
                     .or(site.system.parameters.get(name))?;
                 values.entry(value.to_string()).or_default().push(node);
             }
-            let sides = values
-                .iter()
-                .map(|(value, nodes)| format!("{} {value}", nodes.join(", ")));
+            let sides = values.iter().map(|(value, nodes)| {
+                let is_plain = secrets::find(name, value.trim_matches('"')).is_empty();
+                let value = if is_plain { value } else { secrets::MASK };
+                format!("{} {value}", nodes.join(", "))
+            });
             let sides = sides.collect::<Vec<_>>().join(" | ");
             (values.len() > 1)
                 .then(|| format!("the members differ in the parameter `{name}` ({sides})"))

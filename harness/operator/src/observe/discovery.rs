@@ -439,8 +439,7 @@ impl Hosts<'_> {
             if let Some(file) = raft_node::token_file(&installed.command)
                 && let Some(text) = self.read(host, file).await
             {
-                // A short token cannot be masked, but it works.
-                let _ = secrets::add(text.trim());
+                secrets::add(text.trim());
                 return Some(text.trim().to_owned());
             }
         }

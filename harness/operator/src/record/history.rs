@@ -94,7 +94,9 @@ pub async fn read(control: &Control, count: u32) -> anyhow::Result<Vec<Change>> 
     all.sort_by_key(|change| change.outcome.is_some());
     let latest: BTreeMap<_, _> = all
         .into_iter()
-        .map(|it| {
+        .map(|mut it| {
+            // Earlier releases stored the secrets that were not declared.
+            it.command = secrets::mask_arguments(it.command.split(' '));
             (
                 (it.time.clone(), it.machine.clone(), it.command.clone()),
                 it,

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use ordeal_agent::requests::operated::SetRecord;
 use ordeal_control::digest::sha256;
-use ordeal_control::{ControlError, Session};
+use ordeal_control::{ControlError, Session, secrets};
 use ordeal_system::{Node, System};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -27,14 +27,14 @@ pub type Parameters = BTreeMap<String, Value>;
 
 /// The values of `--set`. The system converts a text to the type of its default, but a default of null has none.
 pub fn typed(texts: &BTreeMap<String, String>) -> Parameters {
-    let value = |text: &String| match serde_json::from_str::<Value>(text) {
+    let value = |name: &str, text: &String| match serde_json::from_str::<Value>(text) {
         // A version such as 3.10 must stay as it is.
-        Ok(value) if !value.is_f64() => value,
+        Ok(value) if !value.is_f64() && !secrets::is_literal(name, text) => value,
         _ => text.clone().into(),
     };
     texts
         .iter()
-        .map(|(name, text)| (name.clone(), value(text)))
+        .map(|(name, text)| (name.clone(), value(name, text)))
         .collect()
 }
 

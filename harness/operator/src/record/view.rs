@@ -1,8 +1,9 @@
-//! The record as `ordeal cluster record` shows it. It leaves out the key of the certificate authority, and the admin token.
+//! The record as `ordeal cluster record` shows it. It leaves out secret parameters, the key of the certificate authority, and the admin token.
 
 use std::path::PathBuf;
 
 use anyhow::ensure;
+use ordeal_control::secrets;
 use serde::Serialize;
 
 use crate::Operator;
@@ -42,6 +43,7 @@ impl Operator<'_> {
             let entry = site.identity(&node).entry;
             let mut parameters = record.system.parameters.clone();
             parameters.extend(entry.parameters);
+            secrets::mask_parameters(&mut parameters);
             NodeView {
                 node,
                 id: entry.id,
@@ -53,7 +55,7 @@ impl Operator<'_> {
         Ok(RecordView {
             system: record.system.name.clone(),
             file: record.system.file.clone(),
-            text: record.system.text.clone(),
+            text: secrets::mask_yaml(&record.system.text),
             lineage: record.lineage.clone(),
             protection: record.protection.name(),
             nodes: nodes.collect(),

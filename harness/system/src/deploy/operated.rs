@@ -116,6 +116,7 @@ impl Deployment {
                 .iter()
                 .chain(&definition.secret)
                 .cloned()
+                .chain(self.system.private_files_of(node)?)
                 .collect();
             let request = CreateAccount {
                 system: definition.name.clone(),

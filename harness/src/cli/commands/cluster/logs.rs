@@ -1,5 +1,6 @@
 //! `ordeal cluster logs`.
 
+use ordeal_control::secrets::mask_foreign;
 use ordeal_control::signals::until_interrupted;
 use ordeal_operator::job::Job;
 use serde_json::json;
@@ -14,11 +15,15 @@ pub(super) async fn show(
     follow: bool,
 ) -> anyhow::Result<()> {
     if !follow {
-        let logs = job.logs(nodes, lines).await?;
+        let mut logs = job.logs(nodes, lines).await?;
+        for log in logs.values_mut() {
+            *log = mask_foreign(log).into_owned();
+        }
         let text = logs.iter().map(|(node, log)| format!("==> {node}\n{log}"));
         return context.print(&logs, text.collect::<Vec<_>>().join("\n"));
     }
     let print = |node: &str, line: &str| {
+        let line = mask_foreign(line);
         if context.json {
             context.print_to_reader(json!({"node": node, "line": line}))
         } else {
