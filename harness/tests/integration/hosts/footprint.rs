@@ -94,6 +94,7 @@ fn files_of_others_are_saved_and_come_back() {
     let expected = "/srv/data.before-ordeal:\nfile\n\n/var/lib/linked/:\nours\n";
     assert_eq!(listed.stdout, expected);
     assert_eq!(read(&hosts.path("n1", "/etc/idle.conf")), "ours");
+    hosts.sh_on_each("rm /srv/data.set-aside.1/stale; rm -r /srv/data.set-aside.1");
 
     let output = hosts.ordeal("uninstall --on hosts.yaml").exits(1);
     assert_contains(&output.stderr, &["n1: restore /srv/data", "--yes"]);
