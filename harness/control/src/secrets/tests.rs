@@ -79,7 +79,7 @@ fn a_weak_secret_is_masked_after_its_name() {
 #[test]
 fn a_weak_secret_leaves_the_keys_numbers_and_paths_of_json_alone() {
     let stored = json!({
-        "name": "test", "file": "/home/test/register/test.yaml", "seed": 42, "token": 42, "at_ns": 12_345_678,
+        "name": "test", "file": "/srv/test/register/test.yaml", "seed": 42, "token": 42, "at_ns": 12_345_678,
         "workload": ["register"], "password": null, "started": "2027-01-01T10:42:42Z", "valid": true,
     });
     let text = serde_json::to_string_pretty(&stored).unwrap();
