@@ -294,7 +294,7 @@ fn a_daemon_that_has_logged_its_stop_stays_down_whatever_its_exit_code() {
             "cluster {verb} --system ./idle.yaml --on hosts.yaml"
         ))
     };
-    cluster("deploy").exits(0);
+    cluster("deploy --insecure").exits(0);
 
     signal("TERM");
     wait_until("no parent is left", || {
