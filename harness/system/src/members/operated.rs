@@ -90,7 +90,13 @@ impl Members {
         groups: usize,
     ) -> Vec<Configuration> {
         let mut others: Vec<Configuration> = Vec::new();
-        if self.operated.is_none() || !self.system.parameters.contains_key("group") {
+        // A command about one group does not look at the others.
+        let is_about_all = self
+            .system
+            .parameters
+            .get("group")
+            .is_some_and(|group| group.is_null());
+        if self.operated.is_none() || !is_about_all {
             return others;
         }
         for group in 1..groups {
