@@ -30,16 +30,7 @@ pub(crate) async fn discover(
     errors: &[ControlError],
 ) -> anyhow::Result<Site> {
     let inventory = &target.cluster;
-    let mut unreachable: Vec<String> = errors.iter().map(ToString::to_string).collect();
-    let mut surveys = Surveys::new();
-    let asking = control.sessions().map(|it| it.ask(SurveyClusters));
-    let answers = join_all(asking).await;
-    for (host, answer) in control.sessions().map(|it| it.name()).zip(answers) {
-        match answer {
-            Ok(traces) => drop(surveys.insert(host.to_owned(), Survey::of(host, traces)?)),
-            Err(error) => unreachable.push(error.to_string()),
-        }
-    }
+    let (surveys, unreachable) = survey(&control, errors).await?;
     let (name, local) = choose_system(target, &surveys)?;
     let hosts = Hosts {
         inventory,
@@ -130,6 +121,24 @@ pub(crate) async fn discover(
         system,
         recipe,
     })
+}
+
+/// What each host has of deployed clusters, and why the other hosts cannot be asked.
+async fn survey(
+    control: &Control,
+    errors: &[ControlError],
+) -> anyhow::Result<(Surveys, Vec<String>)> {
+    let mut unreachable: Vec<String> = errors.iter().map(ToString::to_string).collect();
+    let mut surveys = Surveys::new();
+    let asking = control.sessions().map(|it| it.ask(SurveyClusters));
+    let answers = join_all(asking).await;
+    for (host, answer) in control.sessions().map(|it| it.name()).zip(answers) {
+        match answer {
+            Ok(traces) => drop(surveys.insert(host.to_owned(), Survey::of(host, traces)?)),
+            Err(error) => unreachable.push(error.to_string()),
+        }
+    }
+    Ok((surveys, unreachable))
 }
 
 /// The record as the hosts should have it now.
