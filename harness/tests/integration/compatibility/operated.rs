@@ -60,6 +60,7 @@ fn an_open_cluster_is_closed_under_load_without_losing_its_quorum() {
         unpack(&lab, node, &format!("{SIXTH}/operated/{node}.tar.gz"));
     }
     lab.ordeal("cluster start n1 n3 n4").exits(0);
+    record_this_build(&lab);
     wait_until("the cluster is healthy", || {
         lab.ordeal("cluster health").attempt().code == Some(0)
     });
@@ -108,6 +109,17 @@ fn unpack(lab: &Lab, node: &str, archive: &str) {
     });
 }
 
+/// A record that has the digest of the program rightly reports the one from [`unpack`] as foreign.
+fn record_this_build(lab: &Lab) {
+    wait_until("the cluster has a leader", || {
+        lab.ordeal("kv get before").attempt().code == Some(0)
+    });
+    lab.ordeal("cluster upgrade --watch 0s")
+        .arg("--binary")
+        .arg(built("ordeal-node"))
+        .exits(0);
+}
+
 /// The cluster has the port 7001 and the voters n1, n3 and n4. n2 was removed, and still has its data.
 fn operate(commit: &str) {
     let Some(lab) = Lab::of_root("operated", 5) else {
@@ -119,6 +131,9 @@ fn operate(commit: &str) {
     }
     lab.ordeal("cluster deploy").exits(1);
     lab.ordeal("cluster start").exits(0);
+    if commit == SIXTH {
+        record_this_build(&lab);
+    }
     wait_until("the cluster is healthy", || {
         lab.ordeal("cluster health").attempt().code == Some(0)
     });

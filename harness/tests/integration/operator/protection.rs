@@ -174,8 +174,9 @@ fn a_backup_waits_for_a_running_change() {
     let Some(lab) = Lab::deployed("patient", 3) else {
         return;
     };
-    let mut upgrade = lab.ordeal("cluster upgrade n1 --watch 5s --binary");
-    let upgrade = upgrade.arg(crate::support::built("ordeal-node")).start();
+    let mut upgrade = lab.ordeal("cluster upgrade n1 --watch 5s");
+    let program = crate::support::built("ordeal-node");
+    let upgrade = upgrade.arg("--binary").arg(program).start();
     wait_until("the upgrade has begun", || {
         lab.json("cluster history --limit 1")[0]["command"]
             .to_string()

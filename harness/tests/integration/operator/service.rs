@@ -24,11 +24,11 @@ const PLAYBOOK: &str =
     workloads: [{kind: register, rate: 20/s}], faults: [{power-cut: {}, at: 0s, for: 1s}]}";
 
 /// The lines to run. One with `!` must be refused, and one with `~` runs until it is stopped. In all, `NODE` is a build of
-/// the node, `LAB` the name of a lab, and `FINDING` the ID of a finding.
+/// the node, `LAB` the name of a lab, `FINDING` the ID of a finding, and `PASSED` and `FAILED` are stored runs.
 const LINES: &str = r#"
 bench --help
 !bisect test.yaml --good HEAD -- true
-check invalid
+check FAILED
 !cluster backup b.tgz
 cluster backup other.tgz
 !cluster bring-back
@@ -62,9 +62,9 @@ cluster upgrade n1 --binary NODE --watch 0s
 !cluster wipe n1
 completions bash
 !demo sound
-diff valid invalid
+diff PASSED FAILED
 doctor
-!explain invalid
+!explain FAILED
 fault partition n3 --for 1ms
 !fault damage {how:\x20wipe,on:\x20all} --for 1ms
 !fault damage {how:\x20wipe,on:\x20one} --for 1ms
@@ -74,13 +74,13 @@ fault partition n3 --for 1ms
 findings
 findings known FINDING
 !findings retest FINDING
-!gallery stale-reads
+!gallery etcd
 heal
-history convert invalid history.edn
-history filter invalid
+history convert FAILED history.edn
+history filter FAILED
 history generate --ops 10
-history head invalid
-history stats invalid
+history head FAILED
+history stats FAILED
 !hunt test.yaml --for 5s
 kv cas other null 1
 kv del other
@@ -116,15 +116,15 @@ playbook lint test.yaml
 playbook list
 playbook operations test.yaml
 playbook schema
-recheck valid
-!replay valid
-report valid
+recheck PASSED
+!replay PASSED
+report PASSED
 !run test.yaml
 runs
-runs delete campaign
+runs delete 20270108T194348-campaign
 runs merge store
 ~serve --listen 127.0.0.1:0
-!shrink invalid
+!shrink FAILED
 !sweep test.yaml --for 5s
 !try raft-node
 !uninstall --yes
@@ -212,16 +212,23 @@ impl Service {
     }
 
     /// What is wrong with the cluster.
-    fn damage(&mut self) -> Option<&'static str> {
+    fn damage(&mut self, writes: bool) -> Option<&'static str> {
+        // A request may meet an election.
+        let ask = |line: &str| {
+            (0..3)
+                .map(|_| self.run(line))
+                .find(|answer| answer.code == Some(0))
+        };
         let key = format!("key-{}", self.keys.len());
-        let put = format!("kv put {key} 1");
-        // A write may meet an election.
-        if !(0..3).any(|_| self.run(&put).code == Some(0)) {
+        if writes && ask(&format!("kv put {key} 1")).is_none() {
             return Some("the cluster takes no writes");
         }
-        self.keys.push(key);
 
-        let listed = self.run("kv range --limit 1000").stdout;
+        // The read is linearizable, so it needs a quorum too.
+        let Some(listed) = ask("kv range --limit 1000").map(|answer| answer.stdout) else {
+            return Some("the cluster answers no reads");
+        };
+        self.keys.extend(writes.then_some(key));
         let is_whole = self
             .keys
             .iter()
@@ -254,11 +261,16 @@ impl Service {
         let is_misspelt = output.stderr.contains("Usage:");
         failures.extend(is_misspelt.then_some("it does not know this line"));
 
-        if let Some(damage) = self.damage() {
+        let operates = ["cluster", "members", "fault"]
+            .iter()
+            .any(|noun| line.contains(noun));
+        let may_have_changed = operates && output.code == Some(0);
+        if let Some(damage) = self.damage(may_have_changed) {
             failures.push(damage);
             self.deploy();
-        } else if line.starts_with("members") || line.starts_with("cluster stop") {
+        } else if may_have_changed && line.starts_with("members") {
             self.run("members set n1 n2 n3").exits(0);
+        } else if may_have_changed && line.starts_with("cluster stop") {
             self.run("cluster start").exits(0);
         }
         failures
@@ -320,6 +332,8 @@ fn no_command_harms_a_service_without_force() {
     let findings = service.run("findings --json").exits(0).json();
     let lines = LINES
         .replace("NODE", &built("ordeal-node").to_string_lossy())
+        .replace("PASSED", "20270108T194319-valid")
+        .replace("FAILED", "20270108T194331-invalid")
         .replace("LAB", &format!("t{}-service", std::process::id()))
         .replace("FINDING", findings[0]["id"].as_str().expect("a finding"));
     let mut failures = Vec::new();
