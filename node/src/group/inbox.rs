@@ -26,6 +26,8 @@ pub(crate) enum Inbound {
         request: Request,
         reply: Reply,
     },
+    /// A long message from this peer is still arriving.
+    Receiving { peer: NodeId },
     /// Messages to this peer were lost.
     Unreachable { peer: NodeId },
     /// The peer has restarted.
@@ -114,6 +116,10 @@ impl Receiver for Inbox {
                 reply,
             }),
         }
+    }
+
+    fn receiving(&self, from: NodeId) {
+        self.put(Inbound::Receiving { peer: from });
     }
 
     fn connected(&self, peer: NodeId, restarted: bool) {

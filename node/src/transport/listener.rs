@@ -29,6 +29,8 @@ const HANDSHAKES_MAX: usize = 256;
 const SILENCE_MAX: Duration = PING_INTERVAL.saturating_mul(10);
 /// A connection is closed if a frame takes longer than this to arrive.
 const FRAME_TIMEOUT: Duration = Duration::from_secs(60);
+/// Time between two reports that data is still arriving.
+const RECEIVING_INTERVAL: Duration = Duration::from_millis(50);
 /// The read buffer grows in blocks of this length. The commands of received entries refer to them.
 const BLOCK_LEN: usize = 64 << 10;
 /// A block with less free space than this is not used for further reads.
@@ -169,6 +171,8 @@ async fn serve(
     let mut frame_deadline = Instant::now() + FRAME_TIMEOUT;
     // Responses arrive on this lane. The peer drops them until it can send its first frame.
     let mut may_drop_responses = hello.lane == Lane::Urgent;
+    // While a frame is incomplete: when to report that next.
+    let mut report_at = None;
     loop {
         Failpoint::Receive.pass().await;
         let frames = match deliver(inner, hello, &mut seal, &mut received) {
@@ -180,6 +184,12 @@ async fn serve(
         }
         if frames > 0 && std::mem::take(&mut may_drop_responses) {
             inner.fail_pieces(hello.from);
+        }
+        if received.is_empty() || hello.lane == Lane::Urgent {
+            report_at = None;
+        } else if Instant::now() >= *report_at.get_or_insert(Instant::now() + RECEIVING_INTERVAL) {
+            inner.receiver.receiving(hello.from);
+            report_at = Some(Instant::now() + RECEIVING_INTERVAL);
         }
         if !incomplete.resize(received.len().saturating_sub(BLOCK_LEN)) {
             return ConnectionError::Rejected("too many incomplete frames");

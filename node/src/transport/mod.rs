@@ -83,6 +83,9 @@ pub(crate) trait Receiver: Send + Sync + 'static {
 
     fn request(&self, from: NodeId, request: Request, reply: Reply);
 
+    /// Data from the peer has been arriving for a while. Called repeatedly until it is complete.
+    fn receiving(&self, from: NodeId);
+
     /// A connection to or from a peer was opened. `restarted` is true if the peer has
     /// restarted; no messages that it sent before that will be delivered any more.
     fn connected(&self, peer: NodeId, restarted: bool);

@@ -7,16 +7,25 @@ use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Mutex;
-use tokio::time::sleep;
+use tokio::sync::{Mutex, mpsc};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::cluster::{Cluster, eventually};
 
 const BYTES_PER_SECOND: f64 = 300_000.0;
 
+/// How the connections to a node share its link.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Sharing {
+    InTurns,
+    /// As in a router with a large buffer: all data waits for what was sent before.
+    OneQueue,
+}
+
 /// Three nodes that are not started yet. All connections to a node share one narrow link.
-fn narrow_cluster(flags: &[&str]) -> Cluster {
-    let mut cluster = Cluster::with_proxies(3, flags, limit_connections);
+fn narrow_cluster(sharing: Sharing) -> Cluster {
+    let proxy = |listener, to| limit_connections(listener, to, sharing);
+    let mut cluster = Cluster::with_proxies(3, &[], proxy);
     cluster.add_flags(&["--timeout-ms=20000"]);
     cluster
 }
@@ -34,13 +43,15 @@ async fn large_write_causes_election(cluster: &Cluster) -> bool {
 
 #[tokio::test]
 async fn a_large_value_does_not_depose_the_leader() {
-    let mut cluster = narrow_cluster(&[]);
-    (1..=3).for_each(|id| cluster.start_node(id));
-    // A busy machine can cause an election too, but not every time.
-    eventually("a large write without an election", async || {
-        (!large_write_causes_election(&cluster).await).then_some(())
-    })
-    .await;
+    for sharing in [Sharing::InTurns, Sharing::OneQueue] {
+        let mut cluster = narrow_cluster(sharing);
+        (1..=3).for_each(|id| cluster.start_node(id));
+        // A busy machine can cause an election too, but not every time.
+        eventually("a large write without an election", async || {
+            (!large_write_causes_election(&cluster).await).then_some(())
+        })
+        .await;
+    }
 }
 
 /// Starts node 3 after the others have compacted their logs. Its transfer outlasts many snapshots.
@@ -61,7 +72,7 @@ async fn start_late_follower(cluster: &mut Cluster) {
 
 #[tokio::test]
 async fn a_follower_catches_up_while_the_leader_writes_newer_snapshots() {
-    let mut cluster = narrow_cluster(&[]);
+    let mut cluster = narrow_cluster(Sharing::InTurns);
     start_late_follower(&mut cluster).await;
     let mut earlier_write = u64::MAX;
     eventually("node 3 has applied the previous write", async || {
@@ -74,11 +85,11 @@ async fn a_follower_catches_up_while_the_leader_writes_newer_snapshots() {
     assert!(cluster.log(3).contains("snapshot installed"));
 }
 
-/// Forwards accepted connections to an address. They take turns on the way there.
-async fn limit_connections(listener: std::net::TcpListener, to: String) {
+/// Forwards accepted connections to an address. They share a link on the way there.
+async fn limit_connections(listener: std::net::TcpListener, to: String, sharing: Sharing) {
     listener.set_nonblocking(true).unwrap();
     let listener = TcpListener::from_std(listener).unwrap();
-    let link = Arc::new(Mutex::new(()));
+    let link = Arc::new(Mutex::new(Instant::now()));
     loop {
         let (client, _) = listener.accept().await.unwrap();
         let (to, link) = (to.clone(), Arc::clone(&link));
@@ -94,19 +105,38 @@ async fn limit_connections(listener: std::net::TcpListener, to: String) {
             let (client_read, mut client_write) = client.into_split();
             let (mut target_read, target_write) = target.into_split();
             tokio::spawn(async move { tokio::io::copy(&mut target_read, &mut client_write).await });
-            limit(client_read, target_write, &link).await;
+            limit(client_read, target_write, &link, sharing).await;
         });
     }
 }
 
-async fn limit(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, link: &Mutex<()>) {
+/// `link` has the time at which it will have sent everything that is queued.
+async fn limit(
+    mut from: OwnedReadHalf,
+    mut to: OwnedWriteHalf,
+    link: &Mutex<Instant>,
+    sharing: Sharing,
+) {
+    let (sender, mut queue) = mpsc::unbounded_channel::<(Instant, Vec<u8>)>();
+    tokio::spawn(async move {
+        while let Some((arrival, bytes)) = queue.recv().await {
+            sleep_until(arrival).await;
+            to.write_all(&bytes).await?;
+        }
+        std::io::Result::Ok(())
+    });
     let mut bytes = vec![0; 8 << 10];
     while let Ok(len @ 1..) = from.read(&mut bytes).await {
-        let turn = link.lock().await;
-        sleep(Duration::from_secs_f64(len as f64 / BYTES_PER_SECOND)).await;
-        drop(turn);
-        if to.write_all(&bytes[..len]).await.is_err() {
+        let mut free_at = link.lock().await;
+        let arrival =
+            Instant::now().max(*free_at) + Duration::from_secs_f64(len as f64 / BYTES_PER_SECOND);
+        *free_at = arrival;
+        drop(free_at);
+        if sender.send((arrival, bytes[..len].to_vec())).is_err() {
             return;
+        }
+        if sharing == Sharing::InTurns {
+            sleep_until(arrival).await;
         }
     }
 }
@@ -117,7 +147,7 @@ mod bugs {
 
     #[tokio::test]
     async fn a_large_value_deposes_a_leader_whose_heartbeats_wait_behind_it() {
-        let mut cluster = narrow_cluster(&[]);
+        let mut cluster = narrow_cluster(Sharing::InTurns);
         cluster.plant("heartbeats-behind-data");
         (1..=3).for_each(|id| cluster.start_node(id));
         assert!(large_write_causes_election(&cluster).await);
@@ -125,7 +155,7 @@ mod bugs {
 
     #[tokio::test]
     async fn transfers_fail_again_and_again_if_the_leader_deletes_their_snapshots() {
-        let mut cluster = narrow_cluster(&[]);
+        let mut cluster = narrow_cluster(Sharing::InTurns);
         cluster.plant("sent-snapshot-deleted");
         start_late_follower(&mut cluster).await;
         eventually("two transfers fail", async || {

@@ -223,6 +223,20 @@ impl Raft {
         }
     }
 
+    /// Reports that a long message from a peer is still arriving. Call it about once per heartbeat
+    /// interval while that lasts.
+    ///
+    /// A queue in the network can hold heartbeats back even if they have a connection of their own.
+    /// So if the peer is the leader, this counts as a sign of life, for up to ten election timeouts.
+    pub fn receiving_from(&mut self, peer: NodeId) {
+        if let Role::Follower(follower) = &mut self.role
+            && follower.leader == Some(peer)
+            && !self.core.asleep
+        {
+            follower.receiving_from_leader(&mut self.core, peer);
+        }
+    }
+
     /// Reports that the connection to a peer is broken and messages may be lost.
     pub fn peer_unreachable(&mut self, peer: NodeId) {
         if self.is_leader() || self.leader() == Some(peer) {

@@ -90,6 +90,8 @@ pub(crate) enum Command {
     InvalidateLease(NodeId),
     /// Reports to a node that it lost the connection to a peer.
     PeerUnreachable { node: NodeId, peer: NodeId },
+    /// Reports to a node that a long message from a peer is still arriving.
+    ReceivingFrom { node: NodeId, peer: NodeId },
     /// Reports to a node that a peer lost its disk.
     PeerLostDisk { node: NodeId, peer: NodeId },
 
@@ -223,6 +225,7 @@ impl Script {
             Command::Transfer { from, to } => self.raft(*from)?.transfer_leadership(*to)?,
             Command::InvalidateLease(node) => self.raft(*node)?.invalidate_lease(),
             Command::PeerUnreachable { node, peer } => self.raft(*node)?.peer_unreachable(*peer),
+            Command::ReceivingFrom { node, peer } => self.raft(*node)?.receiving_from(*peer),
             Command::PeerLostDisk { node, peer } => self.raft(*node)?.peer_lost_disk(*peer),
 
             Command::Crash(node) => self.crash(*node),

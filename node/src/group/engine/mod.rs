@@ -341,6 +341,7 @@ impl Engine {
                 self.naming.start_over();
                 self.for_each_raft(|raft| raft.peer_lost_disk(peer));
             }
+            Inbound::Receiving { peer } => self.for_each_raft(|raft| raft.receiving_from(peer)),
             Inbound::Unreachable { peer } => self.for_each_raft(|raft| raft.peer_unreachable(peer)),
         }
     }

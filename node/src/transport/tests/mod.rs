@@ -39,6 +39,8 @@ impl Receiver for Recorder {
         }
     }
 
+    fn receiving(&self, _: NodeId) {}
+
     fn connected(&self, peer: NodeId, restarted: bool) {
         let _ = self.0.send(Event::Connected(peer, restarted));
     }
