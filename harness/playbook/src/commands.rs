@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use ordeal_system::{Argument, LocalProgram, former};
+use ordeal_system::{Argument, LocalProgram};
 use ordeal_yaml::cursor::Cursor;
 use ordeal_yaml::source::YamlError;
 use ordeal_yaml::units::Span;
@@ -75,21 +75,6 @@ impl TestCommand {
     pub fn folder(&self, playbook: &Path) -> PathBuf {
         let folder = playbook.join(self.folder.as_deref().unwrap_or("."));
         std::path::absolute(&folder).unwrap_or(folder)
-    }
-
-    /// Gives the working directory and the arguments their present paths, if they have moved.
-    pub(super) fn follow_moves(&mut self, playbook: &Path) {
-        let folder = self.folder(playbook);
-        for argument in &mut self.run {
-            if let Argument::One(word) = argument
-                && let Some(file) = former::argument(&folder, word)
-            {
-                *word = file;
-            }
-        }
-        if let Some(folder) = former::moved(&folder) {
-            self.folder = Some(folder.display().to_string());
-        }
     }
 
     /// The arguments that name a file relative to the working directory.

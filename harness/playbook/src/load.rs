@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use ordeal_control::secrets;
-use ordeal_system::former;
 use ordeal_yaml::source::{self, Document, Source, YamlError};
 
 use super::named::find;
@@ -132,9 +131,6 @@ pub fn parse(source: Source) -> Result<Loaded, YamlError> {
 
 fn checked(mut playbook: Playbook, source: Source) -> Result<Loaded, YamlError> {
     playbook.system.keep_spellings(&source);
-    for command in &mut playbook.commands {
-        command.follow_moves(source.file.parent().unwrap_or(Path::new("")));
-    }
     programs::describe(&mut playbook, &source)?;
     lint::check(&playbook, &source)?;
     Ok(Loaded {
@@ -192,7 +188,7 @@ fn included(source: &Source, at: usize, name: &str, depth: usize) -> Result<Sour
         return Err(source.error(&here, message));
     }
     let file = source.file.parent().unwrap_or(Path::new("")).join(name);
-    Source::read(&former::follow(&file)).map_err(|error| source.error(&here, error.to_string()))
+    Source::read(&file).map_err(|error| source.error(&here, error.to_string()))
 }
 
 /// Masks the secrets, substitutes the parameters, and appends the keys of included playbooks that

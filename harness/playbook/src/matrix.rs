@@ -22,7 +22,6 @@ use std::fmt;
 use std::path::Path;
 
 use ordeal_checker::Verdict;
-use ordeal_system::former;
 use ordeal_system::workload::Load;
 use ordeal_yaml::cursor::Cursor;
 use ordeal_yaml::scalar;
@@ -465,7 +464,7 @@ impl LoadedMatrix {
         name: &str,
         choice: &Choice<'_>,
     ) -> Result<Loaded, YamlError> {
-        let file = former::follow(&source.file.with_file_name(name));
+        let file = source.file.with_file_name(name);
         let file = if file.is_file() {
             &file
         } else {

@@ -2,23 +2,19 @@
 
 use std::path::{Path, PathBuf};
 
-use ordeal_system::{former, shipped};
+use ordeal_system::shipped;
 use ordeal_yaml::source::{Document, YamlError, nearest};
 
 /// A playbook or campaign that is part of this program.
 #[derive(Debug, Clone)]
 pub struct Named {
-    /// Its path without `.yaml`, such as `etcd/register`. One that has moved keeps its name.
+    /// Its path without `.yaml`, such as `etcd/register`.
     pub name: String,
     /// Its path in `playbooks/`.
     pub path: String,
 }
 
 impl Named {
-    fn is_called(&self, text: &str) -> bool {
-        self.name == text || self.path.strip_suffix(".yaml") == Some(text)
-    }
-
     fn ends_in(&self, text: &str) -> bool {
         self.path.ends_with(&format!("/{text}.yaml"))
     }
@@ -37,16 +33,11 @@ pub fn all() -> Vec<Named> {
 
 /// Telling system files from playbooks means parsing them, so a search leaves it to the end.
 fn with_systems() -> Vec<Named> {
-    let table = shipped::text(former::TABLE).unwrap_or_default();
-    let moves: Vec<(&str, &str)> = former::entries(&table).collect();
     let paths = shipped::documents().into_iter();
     let paths = paths.filter(|path| path.split('/').nth(1) != Some(shipped::ROWS));
-    let named = paths.map(|path| {
-        let old = moves.iter().find(|it| it.1 == path).map(|it| it.0);
-        Named {
-            name: old.unwrap_or(&path).trim_end_matches(".yaml").to_owned(),
-            path,
-        }
+    let named = paths.map(|path| Named {
+        name: path.trim_end_matches(".yaml").to_owned(),
+        path,
     });
     let mut named: Vec<Named> = named.collect();
     named.sort_by(|a, b| Path::new(&a.name).cmp(Path::new(&b.name)));
@@ -56,9 +47,7 @@ fn with_systems() -> Vec<Named> {
 /// The name of a file in the folder of the playbooks that are part of this program.
 pub fn name_of(file: &Path) -> Option<String> {
     let file = file.canonicalize().ok()?;
-    let top = file
-        .ancestors()
-        .find(|it| it.join(former::TABLE).is_file())?;
+    let top = file.ancestors().find(|it| shipped::is_top(it))?;
     let mut named = with_systems().into_iter();
     named
         .find(|it| top.join(&it.path) == file)
@@ -67,9 +56,8 @@ pub fn name_of(file: &Path) -> Option<String> {
 
 /// Finds a playbook by its path, or else by its name. The first folders may be left out of a name.
 pub fn find(wanted: &Path) -> Result<PathBuf, YamlError> {
-    let file = former::follow(wanted);
-    if file.is_file() {
-        return Ok(file);
+    if wanted.is_file() {
+        return Ok(wanted.to_owned());
     }
     let failure = |message: String, hint: String| YamlError {
         file: wanted.to_owned(),
@@ -114,8 +102,8 @@ pub fn find(wanted: &Path) -> Result<PathBuf, YamlError> {
 /// The playbook of this name, or else all playbooks whose path ends in it.
 fn matching(text: &str) -> Vec<Named> {
     let mut found = with_systems();
-    found.retain(|it| (it.is_called(text) || it.ends_in(text)) && !it.is_system());
-    match found.iter().find(|it| it.is_called(text)) {
+    found.retain(|it| (it.name == text || it.ends_in(text)) && !it.is_system());
+    match found.iter().find(|it| it.name == text) {
         Some(named) => vec![named.clone()],
         None => found,
     }

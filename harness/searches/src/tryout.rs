@@ -46,7 +46,7 @@ pub fn plan(
     nodes: Option<usize>,
     programs: &[PathBuf],
 ) -> anyhow::Result<Plan> {
-    let file = &ordeal_system::former::follow(Path::new(system));
+    let file = Path::new(system);
     let name = if file.is_file() {
         std::path::absolute(file)?.display().to_string()
     } else {

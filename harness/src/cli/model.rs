@@ -67,7 +67,6 @@ impl ProgramOptions {
             check_options(&given, std::iter::empty()).map_err(UsageError)?;
             return Ok(None);
         };
-        let file = &ordeal_system::former::follow(file);
         if !file.is_file() {
             return Err(UsageError(format!("--model: there is no file {}", file.display())).into());
         }

@@ -14,7 +14,6 @@ mod client;
 mod compile;
 mod definition;
 mod deploy;
-pub mod former;
 pub mod gate;
 pub mod generator;
 mod groups;

@@ -37,6 +37,11 @@ const PYTHON_MODULES: Files = &[
 /// The folder of the templates for `ordeal new`.
 pub const TEMPLATES: &str = "new";
 
+/// True for `playbooks/`, which has the folders of all systems, in a checkout and in the cache alike.
+pub fn is_top(folder: &Path) -> bool {
+    folder.join("campaigns/gallery.yaml").is_file()
+}
+
 /// The folder in which a system's folder has its rows of campaigns.
 pub const ROWS: &str = "rows";
 

@@ -15,7 +15,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::definition::extends::{Bases, folder_of};
 use crate::definition::{Argument, Definition, Messages, Operation, Request, Starts};
-use crate::former;
 use crate::gate::Gate;
 use crate::http::Address;
 use crate::template::Engine;
@@ -168,11 +167,7 @@ impl System {
     /// file that it extends.
     pub fn local(&self, path: impl AsRef<Path>) -> PathBuf {
         let path = path.as_ref();
-        let beside = |file: &PathBuf| {
-            let found = Some(former::follow(&folder_of(file).join(path)));
-            let found = found.filter(|it| it.exists());
-            found.or_else(|| former::beside(file, path))
-        };
+        let beside = |file: &PathBuf| Some(folder_of(file).join(path)).filter(|it| it.exists());
         let mut files = std::iter::once(&self.source.file).chain(&self.bases.files);
         let found = files.find_map(beside);
         found.unwrap_or_else(|| self.folder.join(path))

@@ -7,7 +7,7 @@ use ordeal_control::secrets::originals;
 use ordeal_playbook::Loaded;
 use ordeal_store::record::{RunRecord, Setup};
 use ordeal_store::{MASK, RunFolder};
-use ordeal_system::{find, former, is_complete, shipped};
+use ordeal_system::{find, is_complete, shipped};
 
 use super::Plan;
 
@@ -15,7 +15,7 @@ use super::Plan;
 /// run's own copy has to serve.
 pub(super) fn current_system(record: &RunRecord, loaded: &Loaded) -> Option<PathBuf> {
     if let Some(file) = record.system["file"].as_str() {
-        return Some(former::follow(Path::new(file))).filter(|file| is_complete(file));
+        return Some(PathBuf::from(file)).filter(|file| is_complete(file));
     }
     // Runs of the first format have no copy, and name only their playbook.
     let name = &loaded.playbook.system.name;

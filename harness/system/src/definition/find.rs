@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use ordeal_yaml::source::{Document, Source, nearest};
 
-use crate::{former, shipped};
+use crate::shipped;
 
 /// Finds the system file for a playbook in `folder`. `name` is a path, the name of a file that
 /// `folder` or a folder above it offers, or a system that is part of this program.
@@ -17,7 +17,7 @@ pub fn find(name: &str, folder: &Path) -> Result<Source, String> {
 pub(super) fn locate(name: &str, folder: &Path, except: Option<&Path>) -> Result<PathBuf, String> {
     let extension = Path::new(name).extension();
     if extension.is_some_and(|it| it == "yaml" || it == "yml") {
-        return Ok(former::follow(&folder.join(name)));
+        return Ok(folder.join(name));
     }
     let here = folder.canonicalize().unwrap_or_else(|_| PathBuf::from("."));
     let is_other = |file: &PathBuf| file.canonicalize().ok().as_deref() != except;
@@ -49,7 +49,7 @@ fn offered(folder: &Path, name: &str) -> Vec<PathBuf> {
     let mut homes = Vec::new();
     if folder.join(shipped::ROWS).is_dir() {
         homes.push(folder.to_owned());
-    } else if folder.join(former::TABLE).is_file() {
+    } else if shipped::is_top(folder) {
         let entries = fs::read_dir(folder).into_iter().flatten().flatten();
         homes.extend(entries.map(|entry| entry.path()));
         homes.retain(|home| !home.ends_with(shipped::TEMPLATES));

@@ -18,8 +18,8 @@ use ordeal_control::{Call, Session, packages, user_state};
 
 use crate::System;
 use crate::definition::ExecDefinition;
+use crate::shipped;
 use crate::sources::tools;
-use crate::{former, shipped};
 
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -60,8 +60,7 @@ impl System {
         for command in build.iter().flat_map(|build| &build.commands) {
             let argv = self.engine.command(command, &Value::from(()));
             let argv = argv.map_err(|why| anyhow!("install: build: {why}"))?;
-            let follow = |word: String| former::argument(folder, &word).unwrap_or(word);
-            commands.push(argv.into_iter().map(follow).collect());
+            commands.push(argv);
         }
         build_once(commands, folder, progress)
     }

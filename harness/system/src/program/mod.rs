@@ -108,7 +108,7 @@ pub fn file_name(file: &Path) -> String {
 /// Resolves the folder of a file. The file keeps its name, even if it is a link.
 fn absolute(file: &Path) -> Result<PathBuf, String> {
     let resolve = || {
-        let file = std::path::absolute(crate::former::follow(file));
+        let file = std::path::absolute(file);
         let file = file.ok().filter(|it| it.is_file())?;
         Some(file.parent()?.canonicalize().ok()?.join(file.file_name()?))
     };

@@ -1,7 +1,6 @@
 //! The two promises of `docs/compatibility.md`: programs keep working, and stored data opens.
 
 mod fixtures;
-mod former_names;
 mod interface;
 mod node_data;
 mod operated;

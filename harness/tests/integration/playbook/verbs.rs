@@ -35,7 +35,10 @@ fn shipped_playbooks_are_found_by_name() {
 fn a_file_wins_over_a_name_and_an_ambiguous_name_is_explained() {
     let folder = Folder::new();
     let text = as_user(&folder, "playbook explain append").exits(64).text();
-    assert_contains(&text, &["use one of etcd/append, workloads/append"]);
+    assert_contains(
+        &text,
+        &["use one of etcd/append, raft-node/workloads/append"],
+    );
     folder.write(
         "append",
         "name: mine\nsystem: {use: raft-node}\nworkloads: [{kind: append}]\n",
@@ -44,7 +47,10 @@ fn a_file_wins_over_a_name_and_an_ambiguous_name_is_explained() {
     assert!(text.starts_with("mine:"), "{text}");
     let line = "playbook explain playbooks/quickstart.yaml";
     let text = as_user(&folder, line).exits(64).text();
-    assert_contains(&text, &["the playbook `quickstart` comes with ordeal"]);
+    assert_contains(
+        &text,
+        &["the playbook `raft-node/quickstart` comes with ordeal"],
+    );
 }
 
 #[test]

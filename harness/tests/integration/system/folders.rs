@@ -5,7 +5,7 @@ use std::fs;
 
 use ordeal_playbook::{matrix, named};
 use ordeal_runner::Plan;
-use ordeal_system::{former, shipped};
+use ordeal_system::shipped;
 
 use crate::support::{Folder, Run, assert_contains};
 
@@ -82,7 +82,8 @@ fn a_name_means_the_file_in_a_systems_folder_and_no_other() {
     assert_eq!(are_mine(), [false, false]);
     fs::create_dir(folder.join("db/rows")).unwrap();
     assert_eq!(are_mine(), [true, false]);
-    folder.write(former::TABLE, "");
+    fs::create_dir(folder.join("campaigns")).unwrap();
+    folder.write("campaigns/gallery.yaml", "");
     assert_eq!(are_mine(), [true, true]);
 }
 

@@ -9,7 +9,7 @@ use ordeal_playbook::matrix::Matrix;
 use ordeal_playbook::named;
 use ordeal_playbook::named::Named;
 use ordeal_runner::Plan;
-use ordeal_system::{former, shipped};
+use ordeal_system::shipped;
 use ordeal_yaml::source::{Document, Source};
 use serde::Serialize;
 
@@ -63,7 +63,7 @@ pub(super) fn table(listed: &[Listed]) -> comfy_table::Table {
 /// Copies a playbook, those that it includes, its system file and the files that this needs. Returns
 /// the copies, the playbook first.
 ///
-/// A playbook is copied to the path that its name says, and the files of its system to `systems/`.
+/// A playbook keeps its path, less its system's folder unless `name` has that. The files of its system go to `systems/`.
 pub(super) fn copy(name: &str, folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let file = named::find(Path::new(name)).map_err(UsageError::wrap)?;
     let top = shipped::folder().context("cannot write the playbooks to disk")?;
@@ -89,7 +89,7 @@ pub(super) fn copy(name: &str, folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let paths = |files: &[PathBuf]| -> anyhow::Result<Vec<PathBuf>> {
         files.iter().map(below_top).collect()
     };
-    let mut copies = playbook_copies(&top, &paths(&originals)?)?;
+    let mut copies = playbook_copies(&top, name, &paths(&originals)?)?;
 
     let mut of_system = vec![system.source.file.clone()];
     of_system.extend_from_slice(&system.bases.files);
@@ -116,28 +116,22 @@ pub(super) fn copy(name: &str, folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
     Ok(copies.into_iter().map(|(copy, _)| copy).collect())
 }
 
-/// The path and the text in the copy of a playbook and of the files that it refers to. Those that have
-/// moved get their former paths, and references follow them.
-fn playbook_copies(top: &Path, paths: &[PathBuf]) -> anyhow::Result<Vec<(PathBuf, String)>> {
-    let table = shipped::text(former::TABLE).unwrap_or_default();
-    let in_copy = |path: &Path| {
-        let entry = former::entries(&table).find(|(_, new)| Path::new(new) == path);
-        entry.map_or(path.to_owned(), |(old, _)| old.into())
-    };
+/// The path and the text in the copy of a playbook, which is the first of `paths`, and of the files that it refers to.
+fn playbook_copies(
+    top: &Path,
+    name: &str,
+    paths: &[PathBuf],
+) -> anyhow::Result<Vec<(PathBuf, String)>> {
+    // The files refer to each other by relative paths, so they can only lose a folder that all of them are in.
+    let home = paths[0].iter().next().map(Path::new).filter(|home| {
+        let has_all = paths
+            .iter()
+            .all(|path| path.starts_with(home) && path != home);
+        has_all && !Path::new(name).starts_with(home)
+    });
     let copies = paths.iter().map(|path| {
-        let (copy, mut text) = (in_copy(path), fs::read_to_string(top.join(path))?);
-        for other in paths {
-            text = text.replace(&reference(path, other), &reference(&copy, &in_copy(other)));
-        }
-        Ok((copy, text))
+        let copy = path.strip_prefix(home.unwrap_or(Path::new("")))?;
+        Ok((copy.to_owned(), fs::read_to_string(top.join(path))?))
     });
     copies.collect()
-}
-
-/// The relative path by which one file refers to another.
-fn reference(from: &Path, to: &Path) -> String {
-    let mut folders = from.ancestors().skip(1).enumerate();
-    let found = folders.find_map(|(up, folder)| Some((up, to.strip_prefix(folder).ok()?)));
-    let (up, rest) = found.unwrap_or((0, to));
-    format!("{}{}", "../".repeat(up), rest.display())
 }
