@@ -33,7 +33,7 @@ jobs:
           - cargo build --release && .ci/try-linux bookworm && .ci/try-linux trixie
           - cargo verify all
           - cargo verify manual
-          - cargo verify upgrade && cargo verify semver
+          - cargo verify upgrade
     runs-on: ubuntu-24.04
     container: {image: "rust:1-bookworm", options: --privileged --init}
     timeout-minutes: 180

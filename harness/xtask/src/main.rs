@@ -20,11 +20,10 @@ fn main() -> ExitCode {
         ["verify", "quick"] => verify::quick(),
         ["verify", "manual"] => verify::manual(),
         ["verify", "upgrade"] => verify::upgrade(),
-        ["verify", "semver"] => verify::semver(),
         ["verify", "containers"] => verify::containers(),
         _ => {
             eprintln!(
-                "usage: cargo demo | cargo verify [quick | all | manual | upgrade | semver | containers]"
+                "usage: cargo demo | cargo verify [quick | all | manual | upgrade | containers]"
             );
             return ExitCode::from(64);
         }

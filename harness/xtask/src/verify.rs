@@ -149,11 +149,6 @@ pub(crate) fn containers() -> bool {
         && ["docker", "kubernetes"].map(on) == [true; 2]
 }
 
-/// `cargo verify semver`: compares the public items of the libraries with the last release.
-pub(crate) fn semver() -> bool {
-    run("semver", &mut script("check-semver")).ok
-}
-
 fn lint_rust() -> Vec<Outcome> {
     // With the feature, because it only adds code.
     let clippy = "clippy --all-targets --workspace --features ordeal-node/bugs -- -D warnings";

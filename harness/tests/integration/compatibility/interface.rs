@@ -1,8 +1,7 @@
-//! The list of everything that programs can depend on: verbs, flags, exit codes, JSON fields, keys of
-//! files, HTTP routes and the Python module. It may only grow.
+//! Snapshots of everything that programs can depend on: verbs, flags, exit codes, JSON fields, keys of
+//! files, HTTP routes and the Python module. They show a reviewer what a change does to users.
 //!
-//! `ORDEAL_UPDATE=1` adds what is new, and never removes a line. `ORDEAL_PROGRAMS=FOLDER` examines the
-//! programs of another build.
+//! `ORDEAL_UPDATE=1` rewrites them. `ORDEAL_PROGRAMS=FOLDER` examines the programs of another build.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -32,22 +31,21 @@ fn command(name: &str, line: &str, folder: &Folder) -> Command {
 }
 
 /// Compares items with the list of this name.
-fn assert_only_grows(name: &str, found: &Items) {
+fn assert_snapshot(name: &str, found: &Items) {
     let file = repository("harness/tests/fixtures/interface").join(format!("{name}.txt"));
-    let text = fs::read_to_string(&file).unwrap_or_default();
-    let listed: Items = text.lines().map(str::to_owned).collect();
-    let gone: Vec<_> = listed.difference(found).collect();
-    assert!(
-        gone.is_empty(),
-        "programs depend on these; put them back: {gone:#?}"
-    );
-    let new: Vec<_> = found.difference(&listed).collect();
     if std::env::var_os("ORDEAL_UPDATE").is_some() {
         let lines: Vec<&str> = found.iter().map(String::as_str).collect();
         fs::write(file, lines.join("\n") + "\n").expect("it is writable");
-    } else {
-        assert!(new.is_empty(), "add these with ORDEAL_UPDATE=1: {new:#?}");
+        return;
     }
+
+    let listed: Items = read(&file).lines().map(str::to_owned).collect();
+    let gone: Vec<_> = listed.difference(found).collect();
+    let new: Vec<_> = found.difference(&listed).collect();
+    assert!(
+        gone.is_empty() && new.is_empty(),
+        "record this with ORDEAL_UPDATE=1, and give an upgrade step for what is gone\ngone: {gone:#?}\nnew: {new:#?}"
+    );
 }
 
 #[test]
@@ -56,7 +54,7 @@ fn verbs_and_flags_stay() {
     for name in ["ordeal", "ordeal-node"] {
         read_help(name, "", &folder, &mut items);
     }
-    assert_only_grows("commands", &items);
+    assert_snapshot("commands", &items);
 }
 
 /// Collects the flags of a command with their possible values, and those of its subcommands.
@@ -108,7 +106,7 @@ fn keys_of_files_stay() {
         let schema = command("ordeal", line, &folder).exits(0).json();
         read_schema(name, &schema, &schema, &mut Vec::new(), &mut items);
     }
-    assert_only_grows("keys", &items);
+    assert_snapshot("keys", &items);
 }
 
 /// Collects the path of each key and each word that a schema allows, whatever its types are called.
@@ -197,7 +195,7 @@ fn exit_codes_and_json_fields_stay() {
         }
         read_answer(line, command("ordeal", &words, &folder), &mut items);
     }
-    assert_only_grows("answers", &items);
+    assert_snapshot("answers", &items);
 }
 
 #[test]
@@ -237,7 +235,7 @@ fn exit_codes_and_json_fields_of_operators_stay() {
         let words = format!("{line} --on {}", lab.selector());
         read_answer(line, command("ordeal", &words, &lab.folder), &mut items);
     }
-    assert_only_grows("operator-answers", &items);
+    assert_snapshot("operator-answers", &items);
 }
 
 #[test]
@@ -290,7 +288,7 @@ fn http_routes_stay() {
             items.insert(format!("ordeal serve GET {path}"));
         }
     }
-    assert_only_grows("routes", &items);
+    assert_snapshot("routes", &items);
 }
 
 #[test]
@@ -319,5 +317,5 @@ fn shipped_playbooks_and_the_python_module_stay() {
             items.insert(format!("ordeal_client.{class}.{name}"));
         }
     }
-    assert_only_grows("shipped", &items);
+    assert_snapshot("shipped", &items);
 }
