@@ -26,7 +26,6 @@ use ordeal_store::verdict::failure::Failure;
 use ordeal_store::{RunFolder, sweeps};
 use serde::Serialize;
 
-use crate::report::read_renewed;
 use headline::Naming;
 pub use headline::symptom;
 use known::Known;
@@ -466,17 +465,6 @@ pub fn warning_without_faults(workload: &str) -> String {
 }
 
 impl Finding {
-    /// Gives its example the reason that the run's report has. That of an earlier release may name another violation.
-    pub fn renew_reason(&mut self, store: &Path) -> Result<()> {
-        let example = &mut self.example;
-        if let Some(run) = sweeps::find_run(store, &example.run)
-            && let Some(evidence) = example.failure.evidence(&read_renewed(run.path())?.results)
-        {
-            example.reason = evidence.reason;
-        }
-        Ok(())
-    }
-
     /// Its entry in the list, which is added if there is none.
     pub fn note_in<'a>(&self, known: &'a mut Known) -> &'a mut known::Entry {
         let entry = known.entry_or_new(&self.id);

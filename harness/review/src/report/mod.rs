@@ -7,7 +7,6 @@
 mod analysis;
 mod folder;
 mod formats;
-mod former_proofs;
 mod history_file;
 mod text;
 
@@ -30,7 +29,6 @@ pub use formats::axis::Linear;
 pub use formats::json::JsonReport;
 pub use formats::markdown::escape;
 pub use formats::page::{Hosting, STYLE, content_security_policy};
-pub(crate) use former_proofs::read_renewed;
 pub use history_file::page_of_history;
 pub use text::{clip, many, plain, seconds, shell_word, short, text};
 
@@ -64,7 +62,7 @@ impl Report {
     /// around violations and faults.
     pub fn read_at(path: &Path, second: Option<f64>) -> Result<Self> {
         Self::of(
-            read_renewed(path)?,
+            Folder::read(path)?,
             second.map(|second| (second * 1e9) as u64),
         )
     }

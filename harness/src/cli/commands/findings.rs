@@ -116,10 +116,7 @@ impl Findings {
 }
 
 fn list(context: &Context, known: &Known, checks: bool) -> anyhow::Result<Exit> {
-    let (mut all, mut errors) = findings::of_store(&context.store, known)?;
-    for finding in &mut all {
-        errors.extend(finding.renew_reason(&context.store).err());
-    }
+    let (all, errors) = findings::of_store(&context.store, known)?;
     for error in &errors {
         note(format_args!("warning: {error:#}"));
     }

@@ -57,29 +57,6 @@ fn runs_are_reported_and_rechecked_with_their_verdicts() {
     }
 }
 
-#[test]
-fn a_report_on_an_earlier_run_finds_its_first_violation_again() {
-    let folder = fixtures::folder(FIFTH);
-    let run = fixtures::run(&folder, "invalid");
-    let file = folder.join(&run).join("results.json");
-    let stored = read(&file).replace("stale read", "misnamed read");
-    fs::write(&file, &stored).unwrap();
-    let report = || {
-        folder
-            .ordeal(&format!("report {run} --full"))
-            .exits(0)
-            .stdout
-    };
-    let findings = || folder.ordeal("findings").exits(0).stdout;
-    assert!(!report().contains("misnamed read"));
-    assert!(!findings().contains("misnamed read"));
-    assert_eq!(read(&file), stored);
-
-    fs::remove_file(folder.join(&run).join("history.jsonl")).unwrap();
-    assert_contains(&report(), &["misnamed read"]);
-    assert_contains(&findings(), &["misnamed read"]);
-}
-
 /// All values that are not null, with their JSON pointers.
 fn leaves<'a>(at: &str, value: &'a Value) -> Vec<(String, &'a Value)> {
     let below = |name: &str, value| leaves(&format!("{at}/{}", name.replace('/', "~1")), value);
