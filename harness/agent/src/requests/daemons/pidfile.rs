@@ -12,8 +12,6 @@
 //! | `PIDFILE.restarts` | the number of restarts after crashes |
 //! | `PIDFILE.launcher` | exists if it is to run on the virtual clock |
 //! | `starts` | for each start on the host: the daemon's exits so far, the size of its log, and its pidfile |
-//!
-//! Release 0.2 wrote the same files, so its daemons need no migration.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -117,15 +115,7 @@ impl Pidfile {
 
     /// The process that waits for the daemon.
     pub(super) fn parent(&self) -> Option<Process> {
-        Process::read(&self.file("parent"))
-            .filter(|it| it.lives())
-            .or_else(|| {
-                // The shell of release 0.2.
-                let runner = paths::read(&self.file("runner")).ok()?.trim().parse().ok();
-                let pid = runner.or_else(|| Some(self.running()?.ppid))?;
-                Process::with_id(pid as u32)
-                    .filter(|_| processes::words(pid, "cmdline").contains(&paths::text(&self.0)))
-            })
+        Process::read(&self.file("parent")).filter(|it| it.lives())
     }
 
     pub(crate) fn status(&self) -> Result<State> {

@@ -160,7 +160,7 @@ impl Healing<'_> {
                 Ok(())
             }
             UndoStep::End(helper) => load::end_helper(&helper),
-            UndoStep::Queue(engine) => network::stop_engine(log, &engine, counters),
+            UndoStep::Queue(engine) => network::stop_engine(&engine, counters),
             UndoStep::Qdisc(device) => network::remove_netem(&device, counters),
             UndoStep::Remove(file) => paths::remove(&file),
             UndoStep::Remount(mount) => disk::remount_if_dead(&mount),

@@ -275,15 +275,7 @@ fn start_engine(log: &UndoLog, arguments: &str) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn stop_engine(log: &UndoLog, engine: &Pidfile, counters: &mut Counters) -> Result<()> {
-    // Release 0.1 sends packets to the engine through this chain, and records no step for it.
-    let mut steps = log.steps()?.into_iter();
-    if !steps.any(|it| matches!(it, Ok(UndoStep::Outgoing(_)))) {
-        let tables = IpVersion::BOTH.map(|it| Table::new(it, "filter"));
-        for table in tables.into_iter().filter(|it| it.is_usable()) {
-            table.remove_chains(&["OUTPUT"], &["ORDEAL-OUT"])?;
-        }
-    }
+pub(super) fn stop_engine(engine: &Pidfile, counters: &mut Counters) -> Result<()> {
     counters.was_absent |= engine.running().is_none();
     counters.overflow += engine_drops().unwrap_or(0);
     load::end_helper(engine)

@@ -1,4 +1,4 @@
-//! The steps that undo a fault. Each is a line in the file `undo/ID`, as earlier releases have written them.
+//! The steps that undo a fault. Each is a line in the file `undo/ID`.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -73,15 +73,6 @@ impl UndoStep {
             "queue" => Self::Queue(daemon),
             "qdisc" => Self::Qdisc(subject.into()),
             "remove" => Self::Remove(subject.into()),
-            // Release 0.1 recorded no options.
-            "mount" => {
-                return Self::parse(&format!(
-                    "remount {} {} defaults {}",
-                    words.next()?,
-                    words.next()?,
-                    words.next()?
-                ));
-            }
             "remount" => {
                 let mut words = subject.splitn(4, ' ').map(str::to_owned);
                 Self::Remount(DiskMount {
@@ -275,7 +266,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_steps_of_earlier_releases_are_read_and_written_unchanged() {
+    fn steps_are_read_as_they_were_written() {
         let seed = std::env::var("ORDEAL_SEED").map_or(1, |it| it.parse().unwrap());
         let mut random = StdRng::seed_from_u64(seed);
         let verbs = "wake,resume,thaw,start,down,end,queue,remove,remount xfs /dev/vdb rw";
@@ -307,10 +298,6 @@ mod tests {
                 "ORDEAL_SEED={seed}"
             );
         }
-        assert_eq!(
-            UndoStep::parse("mount ext4 /dev/b /d"),
-            UndoStep::parse("remount ext4 /dev/b defaults /d")
-        );
         assert!(
             ["", "chain 5", "clock 1", "melt"]
                 .iter()
