@@ -143,11 +143,12 @@ impl Job<'_> {
         }))
         .await;
         if matches!(wish, Wish::Recover(_) | Wish::Restore { .. }) {
+            // The new cluster gets the program of one of these.
+            let donors = seen.nodes(|node, host| {
+                seen.may_be_member(node) && host.presence.is_deployed() && !host.is_known_foreign()
+            });
+            self.require_current_programs(&donors).await?;
             self.operator.read_disks(&mut seen, DISK_TIMEOUT).await;
-            self.examine_programs(&mut seen).await?;
-        }
-        if let Wish::Backup { .. } = wish {
-            self.examine_sources(&mut seen).await;
         }
         if let Wish::Restart(Renewal::Parameters(changes), _) = wish {
             self.predict_candidates(changes, &mut seen);
@@ -322,7 +323,7 @@ impl Job<'_> {
             Step::Found(nodes) => self.check_founders(nodes).await,
             Step::Install(nodes) => self.check_joiners(nodes, seen).await,
             Step::Relocate(_) => self.check_issuer(),
-            Step::Backup { file, node, .. } => self.check_backup(file, node).await,
+            Step::Backup { file, node } => self.check_backup(file, node).await,
             Step::Restore { node, .. } => {
                 objections.extend(self.check_restore(node, seen).await?);
                 self.check_data(&step.sets_aside(), seen).await
@@ -365,9 +366,7 @@ impl Job<'_> {
             Step::Lead { group, node } => self.transfer(Some(*group as u64), node).await?,
             Step::Relocate(node) => self.relocate(node).await?,
             Step::Readdress(node) => self.readdress(node).await?,
-            Step::Backup { file, node, pauses } => {
-                self.back_up(file, node, *pauses, lock, effects).await?;
-            }
+            Step::Backup { file, node } => self.back_up(file, node, lock, effects).await?,
             Step::Restore { node, others, .. } => self.restore(node, others, now, effects).await?,
             Step::Recover { node, others } => self.recover(node, others, now, effects).await?,
         }

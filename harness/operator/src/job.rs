@@ -109,8 +109,6 @@ pub struct Taken {
     pub manifest: Manifest,
     /// The node that was copied.
     pub node: String,
-    /// None if it has served meanwhile.
-    pub paused: Option<Duration>,
 }
 
 /// A cluster with a single voter, after a recovery or a restore.

@@ -136,10 +136,7 @@ impl Progress<'_> {
                 nodes.join(", ")
             ),
             Step::Found(_) => "the deployment is incomplete, and old data may be gone".into(),
-            Step::Backup { pauses: false, .. } => "no backup was written".into(),
-            Step::Backup { node, .. } => {
-                format!("no backup was written, and {node} is paused until its data is packed")
-            }
+            Step::Backup { .. } => "no backup was written".into(),
             Step::Restore { node, .. } => format!(
                 "{node} may be partly restored; if it runs, stop it with `ordeal cluster kill {node} --force`"
             ),

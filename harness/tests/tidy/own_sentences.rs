@@ -18,10 +18,6 @@ const READERS: &[(&str, &str)] = &[
     ("store/src/verdict/former/", "the runs of earlier releases"),
     ("store/src/verdict/server_error/", "the logs of servers"),
     ("runner/src/checks/crashes/signs.rs", "the logs of servers"),
-    (
-        "operator/src/raft_node/survivors/former.rs",
-        "the nodes of earlier releases",
-    ),
     ("runner/src/bench.rs", "HTTP requests"),
     (
         "runner/src/clients/remote.rs",

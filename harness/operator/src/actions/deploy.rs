@@ -168,13 +168,6 @@ impl Job<'_> {
             )
             .await?;
             deployment.boot(&probes).await?;
-            // An older node founds the cluster by itself, but only this once.
-            for (node, daemon) in deployment.daemons() {
-                let member = joining_only(system, daemon, record.lineage.as_deref());
-                if member != *daemon {
-                    member.register(control.host(node)).await?;
-                }
-            }
             anyhow::Ok(())
         };
         let started = started.await;

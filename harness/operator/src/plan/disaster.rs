@@ -40,15 +40,12 @@ pub(super) fn recover(now: &Snapshot, node: &str, others: &[String]) -> Result<V
             unreachable.join(", ")
         ));
     }
-    risks.extend(repeated_numbers(
-        &now.nodes(|name, host| name == node && host.repeats_numbers),
-    ));
     Ok(risks.into_iter().map(|text| (Hazard::Data, text)).collect())
 }
 
 /// A copy of a serving node endangers nothing, so it never needs a confirmation. But it may replace a better one, so
 /// the node must be up to date. Returns a warning.
-pub(super) fn live_backup(now: &Snapshot, node: &str) -> Result<Option<String>, Refusal> {
+pub(super) fn backup(now: &Snapshot, node: &str) -> Result<Option<String>, Refusal> {
     let why = match &now.members {
         _ if now.host(node).is_foreign => now.about_foreign(node),
         _ if !now.system.has_members => return Ok(None),
@@ -111,21 +108,7 @@ pub(super) fn restore(now: &Snapshot, hosts: &[String]) -> Result<Vec<Risk>, Ref
             in_brackets(alternative)
         )));
     }
-    // The restored node gets the program of one of these.
-    let donors = now.nodes(|node, host| now.may_be_member(node) && host.repeats_numbers);
-    risks.extend(repeated_numbers(&donors).map(|text| (Hazard::Data, text)));
     Ok(risks)
-}
-
-fn repeated_numbers(nodes: &[String]) -> Option<String> {
-    (!nodes.is_empty()).then(|| {
-        format!(
-            "the program on {} is of an earlier release, which issues session numbers, fencing tokens and \
-             revisions again, so that acknowledged writes can be lost (`ordeal cluster upgrade --binary FILE` \
-             also works on a cluster that is down)",
-            nodes.join(", ")
-        )
-    })
 }
 
 fn in_brackets(advice: Option<String>) -> String {

@@ -85,8 +85,7 @@ pub(super) fn steps(
         }
         Wish::Backup { file, node } => {
             let node = node.map_or_else(|| latest_follower(now), Ok)?;
-            let pauses = !now.host(&node).has_live_backup;
-            Step::Backup { file, node, pauses }
+            Step::Backup { file, node }
         }
         Wish::Restore { node, named, .. } => {
             let started = [now.started(), named].concat();
@@ -249,10 +248,8 @@ fn latest_follower(now: &Snapshot) -> Result<String, Refusal> {
         serves && host.presence.has_ssh() && !host.is_foreign
     });
     let latest = members.into_iter().min_by_key(|node| {
-        let pauses = !now.host(node).has_live_backup;
         (
             !now.votes(node),
-            pauses,
             now.leads(node),
             now.lags.get(node).copied(),
         )

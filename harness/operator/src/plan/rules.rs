@@ -62,18 +62,14 @@ pub(super) fn judge<'a>(now: &'a Snapshot, step: &Step) -> Result<Judged<'a>, Re
             require_readdress(now, node)?;
             it.needs_quorum(&[]);
         }
-        Step::Backup { node, pauses, .. } => {
+        Step::Backup { node, .. } => {
             require_daemon(now, node)?;
             if now.host(node).presence != Presence::Running {
                 return Err(Refusal::Unavailable(format!(
                     "the daemon on {node} is not running"
                 )));
             }
-            if *pauses {
-                it.needs_quorum(slice::from_ref(node));
-            } else {
-                it.warnings.extend(disaster::live_backup(now, node)?);
-            }
+            it.warnings.extend(disaster::backup(now, node)?);
         }
         Step::Restore { node, .. } => {
             require_host(now, node)?;

@@ -170,10 +170,6 @@ pub struct HostState {
     pub(crate) is_address_taken: bool,
     /// True if the user has deleted all data of the cluster.
     pub(crate) was_wiped: bool,
-    /// True if its program continues the old numbers after a recovery. Only asked for a recovery or a restore.
-    pub(crate) repeats_numbers: bool,
-    /// True if it can be copied while it serves. Only asked for a backup.
-    pub(crate) has_live_backup: bool,
     pub(crate) has_checked_links: bool,
     pub(crate) has_checked_alarms: bool,
     pub(crate) has_checked_storage: bool,

@@ -100,7 +100,6 @@ pub enum Step {
     Backup {
         file: PathBuf,
         node: String,
-        pauses: bool,
     },
     /// `others` are the remaining nodes of the old cluster.
     Restore {
@@ -198,9 +197,6 @@ impl fmt::Display for Step {
             Self::Lead { group, node } => write!(f, "transfer group {group} to {node}"),
             Self::Relocate(node) => write!(f, "give {node} its new address"),
             Self::Readdress(node) => write!(f, "announce the new address of {node}"),
-            Self::Backup {
-                node, pauses: true, ..
-            } => write!(f, "pause {node} and copy its data"),
             Self::Backup { node, .. } => write!(f, "copy the data of {node} while it serves"),
             Self::Restore { node, .. } => write!(f, "restore the backup on {node}"),
             Self::Recover { node, .. } => write!(f, "make {node} the only voter"),

@@ -405,12 +405,6 @@ impl RaftNode {
         anyhow!("{} responded with status {status}: {why}", self.name)
     }
 
-    /// False for the releases that lack the path `/backup`.
-    pub(super) async fn streams_backups(&self) -> anyhow::Result<bool> {
-        let asking = self.send_within(Method::OPTIONS, "/backup", None, STATUS_TIMEOUT);
-        Ok(asking.await?.0 != 404)
-    }
-
     /// Begins to download a tar archive of the committed state.
     pub(super) async fn backup(&self, token: Option<&str>) -> anyhow::Result<Download> {
         let mut request = self

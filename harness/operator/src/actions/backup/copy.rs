@@ -1,36 +1,23 @@
-//! The three ways to get a node's data as a compressed tar archive. None holds the archive in memory.
+//! The two ways to get a node's data as a compressed tar archive. None holds the archive in memory.
 
 use std::fs::File;
 use std::io::Write as _;
-use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, ensure};
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use ordeal_agent::requests::files::{Extent, FileChange, ReadFile};
+use ordeal_agent::requests::files::{Extent, ReadFile};
 use ordeal_control::cluster::Host;
-use ordeal_control::daemon::State;
-use ordeal_control::lock::ClusterLock;
 use ordeal_control::{Call, Session};
 use ordeal_system::BackupDefinition;
 
 use super::TIMEOUT;
 use super::staging::{self, COPY, FOLDER};
 use crate::job::{Event, Job};
-use crate::raft_node::{Installation, RaftNode};
+use crate::raft_node::RaftNode;
 
 /// The size of one transfer.
 const CHUNK_BYTES: u64 = 6 << 20;
-
-/// Packs the folder `$2` into the file `$3` while the process `$1` is paused.
-/// The process is resumed however the script ends.
-const PACK: &str = "\
-set -e
-umask 077
-trap 'kill -CONT \"$1\"' EXIT
-trap 'exit 1' HUP INT TERM
-kill -STOP \"$1\"
-tar -C \"$2\" -czf \"$3\" .";
 
 impl Job<'_> {
     /// `ordeal-node` sends its state while it serves.
@@ -76,42 +63,6 @@ impl Job<'_> {
             self.fetch(session, &packed, archive).await
         };
         staging::with_folder(session, copying).await
-    }
-
-    /// A node of release 0.3 or earlier is paused, so that its folder is as after a crash. Returns the length of
-    /// the pause. `again` is the user's command.
-    pub(super) async fn copy_paused(
-        &self,
-        host: &Host,
-        archive: &File,
-        turn: Option<ClusterLock>,
-        again: &str,
-    ) -> anyhow::Result<Duration> {
-        let name = &host.name;
-        let session = self.operator.session(host)?;
-        let daemon = self.operator.daemon(host).await?;
-        let data = Installation::of(&self.operator.system, &daemon)?.data;
-        let pid = match daemon.status(session).await? {
-            State::Running(pid) => pid.to_string(),
-            other => bail!("the daemon on {name} is not running ({other:?})"),
-        };
-        let remote = format!("{}.ordeal-packed", data.trim_end_matches('/'));
-        let left = format!(
-            "no backup was written; {name} is paused until its data is packed, and keeps {remote}: \
-             {again} starts again and removes it"
-        );
-        self.steps.begin(format!("the copy of {name}"), left);
-        let start = Instant::now();
-        let pack = Call::script(PACK, [&pid, &data, &remote]).limit(TIMEOUT);
-        let packed = session.run_with(pack).await;
-        let paused = start.elapsed();
-        drop(turn);
-        let fetched = match packed {
-            Ok(_) => self.fetch(session, &remote, archive).await,
-            Err(error) => Err(error.into()),
-        };
-        session.change_file(&remote, FileChange::Remove).await?;
-        fetched.map(|()| paused)
     }
 
     async fn fetch(&self, session: &Session, remote: &str, mut to: &File) -> anyhow::Result<()> {

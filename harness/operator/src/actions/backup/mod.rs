@@ -15,7 +15,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use futures::future::join_all;
 use ordeal_control::cluster::Host;
 use ordeal_control::lock::ClusterLock;
 use ordeal_store::exit::UsageError;
@@ -25,7 +24,7 @@ pub use self::verification::{read, verify};
 use crate::Operator;
 use crate::backup_file::{Manifest, NewBackup};
 use crate::job::{Effects, Job, Taken, quoted};
-use crate::plan::{Snapshot, command_line};
+use crate::plan::command_line;
 use crate::raft_node::{Installation, RaftNode, statuses};
 
 /// Timeout for packing, transferring and unpacking.
@@ -59,7 +58,7 @@ impl Job<'_> {
             // What a restore would lose is a question for that day.
             self.check_tools(&operator.system, node, &version).await?;
         }
-        Ok(())
+        self.require_current_programs(&[node.to_owned()]).await
     }
 
     /// Opens the file of a backup, which only appears when it is finished.
@@ -74,59 +73,32 @@ impl Job<'_> {
         Ok(NewBackup::create(file).map_err(|error| UsageError(cannot_write(file, &error)))?)
     }
 
-    /// Notes which nodes can be copied while they serve.
-    pub(crate) async fn examine_sources(&self, seen: &mut Snapshot) {
-        let operator = self.operator;
-        let nodes = seen.nodes(|_, host| host.presence.is_up());
-        let asking = operator.hosts(&nodes).into_iter().map(async |host| {
-            if operator.system.definition.backup.is_some() {
-                return Ok(true);
-            }
-            RaftNode::new(&operator.system, operator.node(host))?
-                .streams_backups()
-                .await
-        });
-        for (node, answer) in nodes.iter().zip(join_all(asking).await) {
-            let host = seen.hosts.entry(node.clone()).or_default();
-            match answer {
-                Ok(is_live) => host.has_live_backup = is_live,
-                Err(_) => host.responds = false,
-            }
-        }
-    }
-
-    /// Copies a node's data into a file. `turn` is only held while the node is paused.
+    /// Copies a node's data into a file, while it serves.
     pub(crate) async fn back_up(
         &self,
         file: &Path,
         node: &str,
-        pauses: bool,
         turn: Option<ClusterLock>,
         effects: &mut Effects,
     ) -> anyhow::Result<()> {
         let host = self.operator.host(node);
         let new = self.new_backup(file)?;
         let manifest = self.describe(host).await?;
-        let turn = turn.filter(|_| pauses);
+        // The transfer can take long, and is no reason to keep other operators waiting.
+        drop(turn);
+
         let archive = new.begin(&manifest)?;
         let again = command_line(&format!("backup {}", quoted(file)), &[], self.force);
-        let copied = if pauses {
-            self.copy_paused(host, archive, turn, &again)
-                .await
-                .map(Some)
-        } else if let Some(commands) = &self.operator.system.definition.backup {
-            self.copy_by_commands(host, commands, archive)
-                .await
-                .map(|()| None)
-        } else {
-            self.copy_streamed(host, archive).await.map(|()| None)
+        let copied = match &self.operator.system.definition.backup {
+            Some(commands) => self.copy_by_commands(host, commands, archive).await,
+            None => self.copy_streamed(host, archive).await,
         };
         if copied.is_err() {
             self.steps
                 .rest(format!("no backup was written: {again} starts again"))?;
         }
         let not_written = || format!("no backup was written to {}", file.display());
-        let length_of_pause = copied.with_context(not_written)?;
+        copied.with_context(not_written)?;
         let overwrite = self.force;
         // The heartbeats of the locks go on meanwhile.
         let publishing =
@@ -134,7 +106,6 @@ impl Job<'_> {
         effects.backup = Some(Taken {
             manifest: publishing.await?.with_context(not_written)?,
             node: node.to_owned(),
-            paused: length_of_pause,
         });
         Ok(())
     }

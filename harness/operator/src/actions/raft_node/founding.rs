@@ -10,12 +10,9 @@ use ordeal_system::System;
 
 use crate::Operator;
 use crate::job::Job;
-use crate::raft_node::{
-    Installation, RaftNode, UNKNOWN_FLAG, UNNAMED, joining_only, lineage_in, runs_node,
-};
+use crate::raft_node::{Installation, RaftNode, UNNAMED, joining_only, lineage_in, runs_node};
 
-/// Writes the first entry of a cluster into a node's empty data folder. Returns false if its program cannot do
-/// that: it is another system, or older than version 0.3.
+/// Writes the first entry of a cluster into a node's empty data folder. Returns false for another system.
 pub(crate) async fn format(
     session: &Session,
     system: &System,
@@ -38,7 +35,6 @@ pub(crate) async fn format(
     let output = session.attempt(call).await?;
     match output.code {
         Some(0) => Ok(true),
-        Some(UNKNOWN_FLAG) => Ok(false),
         _ => bail!(
             "cannot found the cluster on {}: {}",
             session.name(),

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use ordeal_control::Call;
 use ordeal_control::daemon::Daemon;
-use ordeal_control::{Call, Session};
+use ordeal_store::exit::Refused;
 use ordeal_system::{Node, System};
 
 use crate::actions::raft_node::founding::read_lineage;
@@ -96,18 +97,26 @@ impl Job<'_> {
         site.save().await
     }
 
-    /// Notes which hosts have a program that would issue the old cluster's numbers again.
-    pub(crate) async fn examine_programs(&self, seen: &mut Snapshot) -> anyhow::Result<()> {
+    /// Fails if a node runs an `ordeal-node` from before release 0.4. That sends no backups, and after a recovery it
+    /// would issue the old cluster's sessions, fencing tokens and revisions again.
+    pub(crate) async fn require_current_programs(&self, nodes: &[String]) -> anyhow::Result<()> {
         let operator = self.operator;
         if Installation::planned(&operator.system).is_err() {
             return Ok(());
         }
-        for name in seen.nodes(|_, host| host.presence.is_deployed() && !host.is_known_foreign()) {
-            let host = operator.host(&name);
+        for host in operator.hosts(nodes) {
             let program =
                 Installation::of(&operator.system, &operator.daemon(host).await?)?.program;
-            let repeats = repeats_numbers(operator.session(host)?, &program).await?;
-            seen.hosts.entry(name).or_default().repeats_numbers = repeats;
+            let probe = Call::new([&program, "recover", "--above", "0", "--help"]);
+            let answer = operator.session(host)?.attempt(probe).await?;
+            anyhow::ensure!(
+                answer.code != Some(UNKNOWN_FLAG),
+                Refused(format!(
+                    "refused: the program on {} is too old for this; first run `ordeal cluster upgrade --binary FILE`, \
+                     which also works on a cluster that is down",
+                    host.name
+                ))
+            );
         }
         Ok(())
     }
@@ -124,17 +133,9 @@ impl Job<'_> {
         let member = RaftNode::new(system, node)?.member();
         let highest = now.disks.as_ref().and_then(Survivors::highest_index);
         let highest = highest.unwrap_or(0).to_string();
-        let mut argv = vec![
-            program.as_str(),
-            "recover",
-            data,
-            "--member",
-            &member,
-            "--yes",
+        let argv = [
+            program, "recover", data, "--member", &member, "--yes", "--above", &highest,
         ];
-        if !repeats_numbers(session, program).await? {
-            argv.extend(["--above", &highest]);
-        }
         let output = session
             .run_with(Call::new(argv).limit(DISK_TIMEOUT))
             .await?;
@@ -144,10 +145,4 @@ impl Job<'_> {
         }
         Ok(output.stdout)
     }
-}
-
-/// True for the programs that lack `recover --above`.
-async fn repeats_numbers(session: &Session, program: &str) -> anyhow::Result<bool> {
-    let help = Call::new([program, "recover", "--above", "0", "--help"]);
-    Ok(session.attempt(help).await?.code == Some(UNKNOWN_FLAG))
 }

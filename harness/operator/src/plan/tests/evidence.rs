@@ -460,27 +460,8 @@ fn force_accepts_no_new_risk_of_a_later_step() {
 }
 
 #[test]
-fn a_restore_with_a_program_that_repeats_numbers_needs_force() {
-    let mut seen = stopped();
-    for node in ["n1", "n2", "n3"] {
-        seen.empty(node);
-    }
-    let restore = Wish::Restore {
-        file: "backup".into(),
-        node: "n1".into(),
-        named: Vec::new(),
-    };
-    assert_eq!(objections(&seen, &restore), "");
-    seen.hosts.get_mut("n2").unwrap().repeats_numbers = true;
-    assert!(objections(&seen, &restore).starts_with("the program on n2 is of an earlier release"));
-}
-
-#[test]
-fn a_live_backup_needs_no_spare_voter_but_a_node_that_is_up_to_date() {
-    let backup = |mut seen: Snapshot, is_live, node: Option<&str>| {
-        seen.hosts
-            .values_mut()
-            .for_each(|host| host.has_live_backup = is_live);
+fn a_backup_needs_no_spare_voter_but_a_node_that_is_up_to_date() {
+    let backup = |seen: Snapshot, node: Option<&str>| {
         let wish = Wish::Backup {
             file: "backup".into(),
             node: node.map(Into::into),
@@ -492,21 +473,17 @@ fn a_live_backup_needs_no_spare_voter_but_a_node_that_is_up_to_date() {
     };
     let from = |node| Some(format!("copy the data of {node} while it serves"));
     let stalled = || cluster(|it| it.stalled = names("n2"));
-    assert_eq!(backup(stalled(), true, None), from("n3"));
-    assert_eq!(backup(stalled(), true, Some("n2")), None);
-    assert_eq!(backup(stalled(), false, None), None);
+    assert_eq!(backup(stalled(), None), from("n3"));
+    assert_eq!(backup(stalled(), Some("n2")), None);
     assert_eq!(
-        backup(cluster(|it| it.voters = names("n1")), true, None),
+        backup(cluster(|it| it.voters = names("n1")), None),
         from("n1")
     );
     assert_eq!(
-        backup(cluster(|it| it.voters = names("n1")), true, Some("n2")),
+        backup(cluster(|it| it.voters = names("n1")), Some("n2")),
         None
     );
-    assert_eq!(
-        backup(cluster(|it| it.reachable = names("n1")), true, None),
-        None
-    );
+    assert_eq!(backup(cluster(|it| it.reachable = names("n1")), None), None);
     let full = cluster(|it| {
         it.unwritable = it
             .voters
@@ -514,5 +491,5 @@ fn a_live_backup_needs_no_spare_voter_but_a_node_that_is_up_to_date() {
             .map(|voter| (voter.clone(), "full".into()))
             .collect();
     });
-    assert_eq!(backup(full, true, None), from("n2"));
+    assert_eq!(backup(full, None), from("n2"));
 }

@@ -276,7 +276,8 @@ impl Session {
             (Step::Control(Verb::Stop | Verb::Kill, _), _) => {
                 world.machines[at].daemon = Presence::Stopped;
             }
-            (Step::Restart(..) | Step::Backup { .. }, _) => {
+            (Step::Backup { .. }, _) => {}
+            (Step::Restart(..), _) => {
                 world.machines[at].daemon = Presence::Stopped;
                 if had_quorum && !world.has_quorum() {
                     return Err(format!("the quorum is lost while {name} is down"));

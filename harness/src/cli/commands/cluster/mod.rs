@@ -445,15 +445,11 @@ fn report(context: &Context, job: Job<'_>, wish: &Wish, effects: &Effects) -> an
             context.print(&json!({"wiped": nodes, "set_aside": set_aside}), text)
         }
         (Wish::Backup { file, .. }, Some(taken), _) => {
-            let pause = taken
-                .paused
-                .map(|time| format!(", which was paused for {:.1} s", time.as_secs_f64()));
             let text = format!(
-                "{}: {} from {}{}, verified; restore it with `ordeal cluster restore {}`",
+                "{}: {} from {}, verified; restore it with `ordeal cluster restore {}`",
                 file.display(),
                 indicatif::DecimalBytes(taken.manifest.bytes),
                 taken.node,
-                pause.unwrap_or_default(),
                 quoted(file)
             );
             context.print(&taken.manifest, text)

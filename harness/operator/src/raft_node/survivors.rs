@@ -1,7 +1,5 @@
 //! Compares the data that the nodes of `raft-node` have on their disks, whether they run or not.
 
-mod former;
-
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -13,7 +11,7 @@ use ordeal_control::daemon::Daemon;
 use serde::Deserialize;
 
 use crate::Operator;
-use crate::raft_node::{Installation, UNKNOWN_FLAG};
+use crate::raft_node::Installation;
 
 /// A node that runs can delete a file while it is being read.
 const ATTEMPTS: usize = 3;
@@ -193,29 +191,17 @@ async fn read(
             Some(daemon) => Installation::of(system, &daemon)?,
             None => Installation::planned(system)?,
         };
-    let inspect = |flags: &[&str]| {
-        let argv = [&[&*program, "inspect", &data], flags].concat();
-        session.attempt(Call::new(argv).limit(limit))
-    };
     let mut why = String::new();
     for _ in 0..ATTEMPTS {
-        let mut output = inspect(&["--json"]).await?;
-        let is_former = output.code == Some(UNKNOWN_FLAG);
-        if is_former {
-            output = inspect(&[]).await?;
-        }
+        let inspect = Call::new([&*program, "inspect", &data, "--json"]);
+        let output = session.attempt(inspect.limit(limit)).await?;
         if output.code == Some(0) {
-            let disk = if is_former {
-                former::parse(&output.stdout)?
-            } else {
-                Disk::from_json(&output.stdout)?
-            };
+            let disk = Disk::from_json(&output.stdout)?;
             let node = disk.as_ref().map_or(host.id, |disk| disk.node);
             ensure!(node == host.id, "its data belongs to node {node}");
             return Ok(disk);
         }
         let damage = match Disk::from_json(&output.stdout) {
-            _ if is_former => former::damage(&output.stdout).map(str::to_owned),
             Err(InspectError::Damaged(damage)) => Some(damage),
             _ => None,
         };
