@@ -85,6 +85,7 @@ axes:
         - {membership: {do: add-learner, on: n4}, at: 0s}
         - {partition: {shape: groups, groups: [[n1, n2], [n3, n4]]}, at: 4s, for: 14s}
         - {membership: {do: replace, on: n1, with: n4, unsafely: true}, at: 4010ms}
+      expect: &slow-elections {available: {within: 1m, while: majority}}
     changes-overlap:
       set: {bug: changes-overlap, system.flags: "[--election-ticks, 300]"}
       nodes: 4
@@ -93,12 +94,14 @@ axes:
         - {partition: {shape: groups, groups: [[n1], [n2], [n3, n4]]}, at: 0s, for: 4s}
         - {membership: {do: add-learner, on: n3, unsafely: true}, at: 100ms}
         - {membership: {do: add-learner, on: n4, unsafely: true}, at: 2s}
+      expect: *slow-elections
     change-before-commit:
       set: {bug: change-before-commit, system.flags: "[--election-ticks, 300]", system.failpoints: "[log-write=1000]"}
       founders: 2
       faults:
         - {membership: transfer, at: 2s}
         - {membership: {do: add-learner, on: n3}, at: 2010ms, after: new-leader}
+      expect: *slow-elections
     snapshot-configuration-dropped:
       set: {bug: snapshot-configuration-dropped, system.flags: "[--snapshot-entries, 20, --keep-entries, 5]", system.prefer: n1}
       nodes: 4

@@ -15,6 +15,7 @@ daemon:                         # runs as root, without a shell
 ready: {http: {path: /ready}, answer: status == 200, within: 2min}
 leader: {http: {path: /status}, answer: json.leader}    # optional; a node's name, id or address
 version: {http: {path: /status}, answer: json.version}  # optional; for reports
+promises: {fails_over: false}
 client:
   http: {address: "http://{{ node.address }}:{{ port }}"}
   timeout: 2s

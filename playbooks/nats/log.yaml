@@ -23,3 +23,4 @@ faults:
 expect:
   ok: {during: {send: 100, poll: 5}}
   faults: {kill: 1, partition: 1, power-cut: 1}
+  available: {within: 30s, while: majority}   # several elections

@@ -24,3 +24,4 @@ faults:
 expect:
   ok: {during: {read: 100, write: 100}}
   faults: {kill: 1, partition: 3}
+  available: {within: 30s, while: majority}   # several elections

@@ -2,7 +2,8 @@
 """A small key-value server, to try my-system.yaml with. Replace it with your own system.
 
 The first node has the only copy of the data, and syncs every write before it acknowledges it. The
-other nodes pass requests on, or refuse them with the option `--refuse`."""
+other nodes pass requests on, or refuse them with the option `--refuse`. It does not fail over, so
+it breaks the promise in my-system.yaml if the first node is away for long."""
 import http.client
 import json
 import os

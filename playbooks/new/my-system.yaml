@@ -13,11 +13,10 @@ daemon:                         # runs as root, without a shell
     - --peers
     - "{% for peer in nodes %}{{ peer.address }}:{{ port }}{{ '' if loop.last else ',' }}{% endfor %}"
 ready: {http: {path: /ready}, answer: status == 200}
-leader: {http: {path: /status}, answer: json.leader}    # optional; a node's name, id or address
-promises:                       # what `ordeal try` and `ordeal hunt` hold it to
+# leader: {http: {path: /status}, answer: json.leader}  # if it elects one: a node's name, id or address
+promises:                       # what Ordeal holds it to
   nodes: [3]                    # the sizes of its clusters
   available_within: 10s         # a connected majority takes a write within this time
-  fails_over: false             # delete this line if your system elects a new leader
 client:
   http: {address: "http://{{ node.address }}:{{ port }}"}
   timeout: 2s

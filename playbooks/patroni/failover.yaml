@@ -20,3 +20,4 @@ expect:
   ok: {during: {txn: 100}}
   faults: {partition: 1, kill: 1}
   failovers: 1
+  available: {within: 60s, while: majority}   # the lease must expire first

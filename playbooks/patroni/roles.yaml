@@ -15,3 +15,4 @@ faults:
 expect:
   ok: {during: {txn: 50}, after: {txn: 20}}
   faults: {kill: 2, pause: 1}
+  available: {within: 60s, while: majority}   # the lease must expire first

@@ -128,6 +128,25 @@ pub(crate) fn of_outcomes(plan: &Plan, counts: &Counts) -> Vec<Gap> {
     gaps
 }
 
+/// The members that were not read at the end, because their clients have turned to other nodes.
+pub(crate) fn of_bypassed_nodes(plan: &Plan, counts: &Counts) -> Vec<Gap> {
+    let mut gaps = Vec::new();
+    for (workload, load) in plan.loaded.playbook.workloads.iter().enumerate() {
+        let bypassed = counts.readback.nodes_bypassed(workload);
+        let nodes =
+            ordeal_control::names::join(bypassed.map(|at| &plan.system.nodes[at].name), ", ");
+        if !nodes.is_empty() {
+            gaps.push(Gap::new(
+                GapKind::Check,
+                format!("the final reads of the workload {}", load.kind.name()),
+                format!("other nodes answered in the place of {nodes}, whose data was not read"),
+                "if each node can serve reads, let the client stay with the node that it is given",
+            ));
+        }
+    }
+    gaps
+}
+
 /// The faults that may still be installed, because the last attempt to heal them has failed.
 pub(crate) fn of_unhealed(faults: &[FaultRecord]) -> impl Iterator<Item = Gap> {
     let unhealed = faults

@@ -3,16 +3,15 @@
 use std::time::Instant;
 
 use anyhow::Result;
-use ordeal_checker::Verdict;
 use ordeal_playbook::Expect;
-use ordeal_store::verdict::{FaultRecord, Gap, GaugeSeries, Property, Resumed, Stall, excuses};
+use ordeal_store::verdict::{FaultRecord, Gap, GaugeSeries, Property, Stall, excuses};
 use ordeal_system::Layout;
 
-use super::checks::{availability, crashes, recovery, stalls};
+use super::checks::{crashes, recovery, resumption, stalls};
 use super::faults::effects;
 use super::monitors::contact::Contacts;
 use super::plan::Plan;
-use super::tally::{Access, Counts};
+use super::tally::Counts;
 use super::{assertions, commands};
 
 #[derive(Debug, Default)]
@@ -60,6 +59,8 @@ impl Observations {
         self.settle_progress(plan, counts);
         self.gaps.extend(super::gaps::of_parts(plan, &self.faults));
         self.gaps.extend(super::gaps::of_outcomes(plan, counts));
+        self.gaps
+            .extend(super::gaps::of_bypassed_nodes(plan, counts));
         if let Some(observed) = &mut self.recovery {
             for unread in counts.readback.unread() {
                 let workload = plan.loaded.playbook.workloads[unread.workload].kind.name();
@@ -77,14 +78,8 @@ impl Observations {
     }
 
     fn settle_progress(&mut self, plan: &Plan, counts: &Counts) {
-        let silences = &counts.silences;
-        for fault in self.faults.iter_mut().filter(|it| it.is_effective()) {
-            let period = fault.start_ns..fault.end_ns.unwrap_or(u64::MAX);
-            fault.resumed = Some(Resumed {
-                writes_ms: silences.resumed_after_ms(Access::Write, &period),
-                reads_ms: silences.resumed_after_ms(Access::Read, &period),
-            });
-        }
+        resumption::record(&mut self.faults, &counts.timeline);
+
         let facts = stalls::Facts {
             system: &plan.system,
             faults: &self.faults,
@@ -93,7 +88,7 @@ impl Observations {
             layouts: &self.layouts,
             groups: &counts.groups,
             contacts: &self.contacts,
-            silences,
+            timeline: &counts.timeline,
         };
         let promise = plan.loaded.playbook.expect.available.as_ref();
         self.stalls = stalls::find(&facts, promise);
@@ -121,38 +116,21 @@ impl Observations {
         properties.push(crashes::judge(expect.crashes, &self.crashes, &self.faults));
         properties.extend(self.invariants.clone());
         properties.extend(self.replicas.clone());
+
+        let observed = self.recovery.as_ref();
+        let recovery =
+            observed.map(|it| recovery::judge(expect.unrecovered, it, &self.crashes, &self.faults));
+        let has_problems = observed.is_some_and(|it| !it.problems.is_empty());
+        let troubled = recovery.as_ref().filter(|_| has_problems);
         let promise = expect.available.as_ref();
-        let (promised, mut others): (Vec<&Stall>, _) = self
-            .stalls
-            .iter()
-            .partition(|it| stalls::is_promised(it, promise));
-        if let Some(promise) = promise {
-            let between_faults = promise.during.is_none().then(|| {
-                let blind = stalls::blind_periods(&self.contacts, &self.faults);
-                availability::judge(promise, &counts.writes, &self.faults, &blind)
-            });
-            let mut property = match between_faults {
-                Some(violated) if violated.verdict == Verdict::Invalid => {
-                    others.clear();
-                    violated
-                }
-                Some(property) if promised.is_empty() => property,
-                _ => stalls::judge(promise, &promised, logs),
-            };
-            let note = stalls::note_on_outage(promise, &counts.silences);
-            let is_valid = property.verdict == Verdict::Valid;
-            property.report.notes.extend(note.filter(|_| is_valid));
-            properties.push(property);
-        }
-        // The property `recovery` tells of a cluster that never serves again.
-        let has_recovered = self
-            .recovery
-            .as_ref()
-            .is_none_or(|it| it.problems.is_empty());
-        others.retain(|it| it.has_ended || has_recovered);
-        properties.extend(stalls::report(&others, logs));
-        let judge = |it| recovery::judge(expect.unrecovered, it, &self.crashes, &self.faults);
-        properties.extend(self.recovery.as_ref().map(judge));
+        properties.extend(stalls::properties(
+            &self.stalls,
+            promise,
+            counts,
+            troubled,
+            logs,
+        ));
+        properties.extend(recovery);
         properties
     }
 }

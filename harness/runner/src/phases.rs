@@ -6,7 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 use anyhow::{Context, Result};
 use ordeal_checker::history::segments;
 use ordeal_control::operator_log::RunRegistration;
-use ordeal_playbook::{Cue, Time};
+use ordeal_playbook::{Cue, Time, Tolerance};
 use ordeal_store::record::{Phases, RunRecord};
 use ordeal_store::verdict::{DaemonExit, FaultRecord, Gap, Outcomes, Property};
 use ordeal_system::{Configuration, Node};
@@ -16,7 +16,7 @@ use super::checks::recovery::Observed;
 use super::checks::{coverage, invariants, live_check, replicas};
 use super::clients::Clients;
 use super::clients::final_reads::Sources;
-use super::clients::pauses::Pauses;
+use super::clients::pauses::{Pauses, Silencer};
 use super::clients::worker::Recording;
 use super::commands::Repeating;
 use super::ending::{Cause, Ending};
@@ -111,7 +111,7 @@ async fn play(
     seen.recovery = match unrecovered {
         Some(observed) => Some(observed),
         None => {
-            run.await_recovery(recovery, &mut members, injection, &load)
+            run.await_recovery(&mut recovery, &mut members, injection, &load)
                 .await
         }
     };
@@ -120,7 +120,7 @@ async fn play(
     }
     seen.departed = members.departed(context);
     run.meet_goals(Period::After, &load, || false).await;
-    let (clients, commands) = load.finish(run, seen).await?;
+    let (clients, commands) = load.finish(seen).await?;
 
     run.enter(phases, "final", Period::Final);
     let commands = commands.finish().await?;
@@ -135,6 +135,11 @@ async fn play(
             "a server has the error that the run was to repeat".into(),
         ));
     } else if !context.is_taken_over() {
+        // The final reads can add entries to the log, and so free a member that is stuck.
+        if let Some(observed) = &mut seen.recovery {
+            run.await_catch_up(&mut recovery, observed).await;
+        }
+
         let servers = members.servers(context);
         let sources = run.sources(&servers, seen.recovery.as_ref());
         clients
@@ -144,8 +149,16 @@ async fn play(
             .conclude(&servers, healed_ns, context.progress)
             .await;
         seen.errors.append(&mut seen.commands.errors);
-        let (system, limit) = (&context.plan.system, replicas::CATCH_UP_TIMEOUT);
-        match replicas::compare(system, &deployed.probes, &servers, limit).await {
+
+        // A member that has not caught up by now has had its time.
+        let mut problems = seen.recovery.iter().flat_map(|it| &it.problems);
+        let has_laggard = problems.any(|it| it.ailment.is_of_catching_up());
+        let limit = if has_laggard {
+            Duration::ZERO
+        } else {
+            replicas::CATCH_UP_TIMEOUT
+        };
+        match replicas::compare(&context.plan.system, &deployed.probes, &servers, limit).await {
             Ok(property) => seen.replicas = Some(property),
             Err(gap) => seen.gaps.push(*gap),
         }
@@ -233,26 +246,34 @@ impl<'a> Run<'a> {
     /// the members that were overlooked must recover too.
     async fn await_recovery(
         &self,
-        mut recovery: Recovery<'a>,
+        recovery: &mut Recovery<'a>,
         members: &mut Membership<'a>,
         injection: &Injection,
         load: &Load,
     ) -> Option<Observed> {
-        let mut observed = recovery.wait(|| load.is_working()).await?;
+        let mut observed = recovery.wait(&load.silencer, || load.is_working()).await?;
         // An operator may be halfway through adding a node.
         if observed.problems.is_empty() && !self.context.has_operator_actions() {
             match recovery.corrected_members().await {
                 Ok(None) => {}
                 Ok(corrected) => {
                     *members = Membership::of(corrected, self.context, injection);
-                    let mut again = self.begin_recovery(members, injection).await;
-                    return again.wait(|| load.is_working()).await;
+                    *recovery = self.begin_recovery(members, injection).await;
+                    return recovery.wait(&load.silencer, || load.is_working()).await;
                 }
                 Err(_) if self.context.ending.is_requested() => return None,
                 Err(unconfirmed) => observed.problems.push(unconfirmed),
             }
         }
         Some(observed)
+    }
+
+    /// Adds the members that do not catch up to the problems of a recovery that has had none. The clients must be silent.
+    async fn await_catch_up(&self, recovery: &mut Recovery<'a>, observed: &mut Observed) {
+        let is_waived = self.context.plan.loaded.playbook.expect.unrecovered == Tolerance::Allowed;
+        if observed.problems.is_empty() && !is_waived {
+            recovery.catch_up(observed).await;
+        }
     }
 
     /// Waits for the faults with `from`, and cues those that follow a recovery. Returns a recovery that has
@@ -280,11 +301,18 @@ impl<'a> Run<'a> {
                 continue;
             }
             let mut members = Membership::ask(self.context, injection).await;
-            let recovery = self.begin_recovery(&members, injection).await;
+            let mut recovery = self.begin_recovery(&members, injection).await;
             let writes = || self.deployed.tally.read(|it| it.workload_writes.clone());
-            let observed = self
-                .await_recovery(recovery, &mut members, injection, load)
+            let mut observed = self
+                .await_recovery(&mut recovery, &mut members, injection, load)
                 .await?;
+            // Commands cannot be paused, and may write.
+            if injection.turns.may_hide_lag(at)
+                && playbook.commands.is_empty()
+                && let Some(_silence) = load.silencer.silence().await
+            {
+                self.await_catch_up(&mut recovery, &mut observed).await;
+            }
             if !observed.problems.is_empty() {
                 return Some(observed);
             }
@@ -352,7 +380,7 @@ impl<'a> Run<'a> {
             }) && self
                 .deployed
                 .tally
-                .read(|counts| counts.service.has_answered(*at))
+                .read(|counts| counts.service().has_answered(*at))
         });
         Sources { members, recovered }
     }
@@ -416,6 +444,7 @@ impl<'a> Membership<'a> {
 /// The clients and commands while they work, and what follows their work.
 struct Load {
     working: Monitor<Clients>,
+    silencer: Silencer,
     commands: Repeating,
     gauges: Monitor<gauges::Polled>,
     contact: Monitor<contact::Contacts>,
@@ -431,7 +460,9 @@ impl Load {
             recording,
         } = run;
         let total = context.plan.loaded.playbook.time.total().0;
+        let (silencer, requests) = Silencer::new(context.plan);
         let pauses = Pauses {
+            requests,
             plan: context.plan.clone(),
             probes: Arc::clone(&deployed.probes),
             changing: injection.changing_members(context),
@@ -439,6 +470,7 @@ impl Load {
         };
         Ok(Load {
             working: Monitor::start(|stop| clients.run(Arc::clone(recording), pauses, stop)),
+            silencer,
             commands: Repeating::start(context, recorder, deployed.assertions.as_ref())?,
             gauges: gauges::start(context, deployed, recorder),
             contact: contact::start(deployed, recorder, context.plan.has_writers()),
@@ -455,8 +487,7 @@ impl Load {
         !self.working.has_ended()
     }
 
-    async fn finish(self, run: &Run<'_>, seen: &mut Observations) -> Result<(Clients, Repeating)> {
-        run.deployed.tally.close(run.recorder.now_ns());
+    async fn finish(self, seen: &mut Observations) -> Result<(Clients, Repeating)> {
         self.commands.stop();
         let clients = self.working.finish().await.context("a client panicked")?;
         self.showing.finish().await?;

@@ -21,6 +21,9 @@ pub(crate) const UNDEFINED: &str = "it names a field that the answer does not ha
 pub struct Group {
     pub name: String,
     pub leader: Option<String>,
+    /// The other nodes that say that they lead it, such as a former leader that is cut off.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rivals: Vec<String>,
     /// The leader and the followers. Empty if these are all voters of the cluster.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<String>,
@@ -37,6 +40,11 @@ pub struct Group {
 impl Group {
     pub(crate) fn has_slot(&self, slot: &Slot) -> bool {
         self.slots.iter().any(|it| it.contains(slot))
+    }
+
+    /// The leader and its rivals.
+    pub fn claimants(&self) -> impl Iterator<Item = &String> {
+        self.leader.iter().chain(&self.rivals)
     }
 
     pub fn has_node(&self, node: &str) -> bool {
@@ -128,8 +136,12 @@ impl Layout {
             let (_, group) = reports.iter().max_by_key(|(node, group)| {
                 (Some(*node) == leader, group.leader.as_deref() == leader)
             })?;
+            let rivals = reports.iter().filter(|(node, group)| {
+                group.leader.as_deref() == Some(node) && leader != Some(node)
+            });
             Some(Group {
                 leader: leader.map(str::to_owned),
+                rivals: rivals.map(|(node, _)| (*node).to_owned()).collect(),
                 ..(*group).clone()
             })
         });
@@ -302,6 +314,14 @@ mod tests {
             let merged = Layout::merge(&views.collect::<Vec<_>>());
             assert_eq!(merged[0].leader.as_deref(), Some(expected), "{named:?}");
         }
+    }
+
+    #[test]
+    fn all_claims_of_leadership_are_kept() {
+        let views = [("n1", "n2"), ("n2", "n2"), ("n3", "n3")]
+            .map(|(node, leader)| view(node, &[("0", leader)]));
+        let merged = Layout::merge(&views);
+        assert_eq!(merged[0].claimants().collect::<Vec<_>>(), ["n2", "n3"]);
     }
 
     #[test]

@@ -127,7 +127,7 @@ fn nodes_that_join_start_in_turn_and_try_says_what_stays_untested() {
     assert_contains(&with("is_ok", false), &["before any write"]);
     assert_contains(
         &with("is_limited", true),
-        &["only the leader serves", "fails_over", "\"hunt\""],
+        &["only the leader serves", "has no `leader`", "\"hunt\""],
     );
 }
 
@@ -138,8 +138,11 @@ fn nodes_that_form_no_cluster_fail_their_trial() {
     };
     let text = new_system(&lab.folder, "my-db", &[]);
     lab.ordeal("try my-db.yaml").exits(0);
-    lab.folder
-        .write("my-db.yaml", text.replace("--peers", "--bootstrap"));
+    lab.folder.write(
+        "my-db.yaml",
+        text.replace("--peers", "--bootstrap")
+            .replace("# leader:", "leader:"),
+    );
     let rows = lab.ordeal("try my-db.yaml --json").exits(2).stdout;
     assert_contains(&rows, &["does not reach this node", "name another leader"]);
 }

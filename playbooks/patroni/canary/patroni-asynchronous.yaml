@@ -13,3 +13,4 @@ faults:
   - {partition: leader, at: 2s, for: 20s}
 expect:
   faults: {partition: 1}
+  available: {within: 60s, while: majority}   # the lease must expire first

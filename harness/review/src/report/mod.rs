@@ -73,7 +73,7 @@ impl Report {
     }
 
     fn of(mut folder: Folder, focus_ns: Option<u64>) -> Result<Self> {
-        // The final reads wait for all nodes to be ready: that is neither an outage nor load.
+        // The final reads wait for all nodes to be ready: that is no load.
         let worked_ns = folder.run.phases.final_reads_ns();
         let mut cluster = Cluster::read(&folder.path);
         let moments = match focus_ns {
@@ -86,7 +86,7 @@ impl Report {
         let functions = timeline.functions.iter();
         let times = functions.filter_map(|(f, it)| Some((f.clone(), it.quantiles()?)));
         folder.results.figures.response_time = times.collect();
-        folder.results.figures.headline = Some(timeline.headline());
+        folder.results.figures.headline = Some(timeline.headline(&folder.results.figures));
         Ok(Self {
             folder,
             findings: Vec::new(),

@@ -155,11 +155,13 @@ fn figures(a: &Results, b: &Results) -> Vec<Difference> {
     ];
     if let (Some(a), Some(b)) = (a.headline, b.headline) {
         all.push(number("throughput", a.throughput, b.throughput, "/s"));
-        all.push(number("longest outage", a.outage_ms, b.outage_ms, " ms"));
-    } else {
-        let (a, b) = (a.longest_outage_ms, b.longest_outage_ms);
-        all.push(number("longest time without success", a, b, " ms"));
     }
+    all.push(number(
+        "longest outage",
+        a.longest_outage_ms,
+        b.longest_outage_ms,
+        " ms",
+    ));
     if let (Some(a), Some(b)) = (a.recovery_ms, b.recovery_ms) {
         all.push(number("recovery", a, b, " ms"));
     }

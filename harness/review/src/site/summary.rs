@@ -12,7 +12,7 @@ use anyhow::Result;
 use ordeal_checker::history::segments;
 use ordeal_store::RunFolder;
 use ordeal_store::record::{Mark, RunRecord};
-use ordeal_store::verdict::{Headline, Results, Resumed};
+use ordeal_store::verdict::{Headline, Resumed};
 use serde::Serialize;
 
 use crate::findings::known::Known;
@@ -37,8 +37,6 @@ pub(super) struct RunSummary {
     pub(super) started: String,
     /// `valid`, `invalid`, `unknown`, [`missed`](is_miss), `running` or `unfinished`.
     pub(super) verdict: &'static str,
-    /// True if it is valid, but has a long stall.
-    pub(super) is_stalled: bool,
     /// The first violation, or why there is no verdict.
     pub(super) reason: String,
     pub(super) ops: u64,
@@ -142,7 +140,6 @@ impl RunSummary {
             system: text(&record.system["name"]),
             seed: record.seed,
             verdict,
-            is_stalled: results.as_ref().is_some_and(Results::is_valid_but_stalled),
             resumed: results.as_ref().and_then(|it| Resumed::longest(&it.faults)),
             reason: damage
                 .or(results.and_then(|it| it.reason()))
@@ -150,7 +147,7 @@ impl RunSummary {
             ops: figures.ops,
             rate: headline.throughput,
             p99_ms: headline.p99_ms,
-            outage_ms: headline.outage_ms,
+            outage_ms: figures.longest_outage_ms,
             is_repetition: record.origin.is_some(),
             is_trial: record.purpose.is_some(),
             purpose: record.purpose.or(record.mark.map(|mark| mark.campaign)),

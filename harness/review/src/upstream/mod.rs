@@ -8,6 +8,8 @@ mod requests;
 mod steps;
 mod stored;
 
+pub use stored::stored_system;
+
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::Path;

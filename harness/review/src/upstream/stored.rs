@@ -14,6 +14,11 @@ use crate::report::{Report, text};
 /// Takes the place of each secret, and is a secret itself. So it is masked again, also where a template encodes it.
 const STAND_IN: &str = "SecretOfTheRun";
 
+/// The system of a run, as it was deployed.
+pub fn stored_system(report: &Report) -> Result<System> {
+    read(report).map(|(_, system)| system)
+}
+
 /// The settings of a run, and its system as it was deployed.
 pub(super) fn read(report: &Report) -> Result<(Setup, System)> {
     secrets::add(STAND_IN);

@@ -75,7 +75,7 @@ pub(crate) fn measure(plan: &Plan, counts: &Counts, faults: &[FaultRecord]) -> V
     }
     if let Some(wanted) = expect.outage {
         let line = line(&["outage"]);
-        let got = Some(counts.longest_outage());
+        let got = Some(counts.longest_without_service());
         all.push(within("longest time without success", wanted, got, line));
     }
     if let Some(wanted) = expect.clock_uncertainty
@@ -161,7 +161,7 @@ fn nothing_to_lose(counts: &Counts, faults: &[FaultRecord]) -> Option<Coverage> 
         }
     };
     let last_ns = effective.map(last_effect).max()?;
-    let has_tried = counts.writes.iter().any(|second| second.total() > 0);
+    let has_tried = counts.workload_writes.values().any(|it| it.total() > 0);
     let is_late = counts
         .first_write_ns
         .is_none_or(|first_ns| first_ns > last_ns);
@@ -401,11 +401,14 @@ mod tests {
             ("partition: one", None, false),
         ] {
             let mut counts = Counts::default();
-            counts.writes.push(Outcomes {
-                ok: 0,
-                fail: 1,
-                info: 0,
-            });
+            counts.workload_writes.insert(
+                0,
+                Outcomes {
+                    ok: 0,
+                    fail: 1,
+                    info: 0,
+                },
+            );
             counts.first_write_ns = first_write_s.map(|second: u64| second * 1_000_000_000);
             let goal = nothing_to_lose(&counts, &[turn(0, fault, Effective)]);
             assert_eq!(goal.is_none(), is_met, "{fault} {first_write_s:?}");

@@ -1,6 +1,5 @@
 //! The checks behind a verdict: of the history, of the nodes' state, and of the coverage.
 
-pub(super) mod availability;
 pub(super) mod coverage;
 pub(super) mod crashes;
 pub(super) mod invariants;
@@ -9,7 +8,8 @@ pub(super) mod live_check;
 pub mod program;
 pub(super) mod recovery;
 pub(super) mod replicas;
+pub(crate) mod resumption;
 pub mod scenes;
-pub(crate) mod stalls;
+pub mod stalls;
 #[cfg(test)]
 mod table;

@@ -1,4 +1,4 @@
-//! The property `recovery`: after the faults, every member is ready and serves reads and writes, and
+//! The property `recovery`: after the faults, every member is ready, serves reads and writes and catches up, and
 //! acknowledged data can be read.
 
 use ordeal_checker::Verdict;
@@ -14,6 +14,7 @@ use crate::tally::Unread;
 
 const NOT_RECOVERED: &str = "not-recovered";
 pub(crate) const OVERLOADED: &str = "the machine was overloaded";
+const NOT_CAUGHT_UP: &str = "not-caught-up";
 const LOST: &str = "lost-data";
 
 /// The most problems that a report explains.
@@ -77,6 +78,22 @@ pub(crate) enum Ailment {
     Unserved,
     /// No node can read some acknowledged data.
     Loss,
+    /// A member lacks data that others have.
+    Behind,
+    /// A member installs a snapshot again and again.
+    SnapshotLoop,
+    /// A change of members was begun, and has not ended.
+    UnfinishedChange,
+}
+
+impl Ailment {
+    /// True if it shows only when the clients are silent.
+    pub(crate) fn is_of_catching_up(self) -> bool {
+        matches!(
+            self,
+            Ailment::Behind | Ailment::SnapshotLoop | Ailment::UnfinishedChange
+        )
+    }
 }
 
 impl Problem {
@@ -146,10 +163,10 @@ pub(crate) fn judge(
     let mut property = match first {
         Some((problem, (Verdict::Invalid, text))) => {
             let violation = Violation {
-                name: if problem.ailment == Ailment::Loss {
-                    LOST
-                } else {
-                    NOT_RECOVERED
+                name: match problem.ailment {
+                    Ailment::Loss => LOST,
+                    Ailment::Behind | Ailment::SnapshotLoop => NOT_CAUGHT_UP,
+                    _ => NOT_RECOVERED,
                 },
                 description: text.clone(),
                 time_ns: problem.time_ns,
@@ -209,8 +226,14 @@ impl Case<'_> {
             Ailment::Unready => "does not become ready",
             Ailment::Unserved => "does not serve",
             Ailment::Loss => "cannot read acknowledged data",
+            Ailment::Behind => "does not catch up",
+            Ailment::SnapshotLoop => "keeps installing snapshots",
+            Ailment::UnfinishedChange => "does not finish a change of members",
         };
-        let is_up = matches!(problem.ailment, Ailment::Unready | Ailment::Unserved);
+        let is_up = matches!(
+            problem.ailment,
+            Ailment::Unready | Ailment::Unserved | Ailment::Behind
+        );
         let note = self.note_on_disk_errors().filter(|_| is_up);
         let evidence = NodeEvidence {
             nodes: Vec::from_iter(problem.node.clone()),
@@ -276,9 +299,9 @@ impl Case<'_> {
         } = self.observed;
         // Other nodes may need one that is rightly down, and the cluster may need any data that is gone.
         let is_down = |node: &&String| problems.iter().any(|it| it.node.as_ref() == Some(node));
-        let mut needed = members
-            .iter()
-            .filter(|it| problem.node.is_none() || is_down(it));
+        let mut needed = members.iter().filter(|it| {
+            problem.node.is_none() || problem.ailment.is_of_catching_up() || is_down(it)
+        });
         let of_others = needed
             .find_map(|node| self.excuse(node))
             .map(|(fault, _)| may_be_cause(fault));

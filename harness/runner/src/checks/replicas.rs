@@ -21,7 +21,7 @@ const INTERVAL: Duration = Duration::from_millis(100);
 type State<'a> = (&'a str, &'a str, &'a str);
 
 /// Compares the members that belong to the same groups. Returns a gap instead if some of them cannot be
-/// compared: lagging is not a violation.
+/// compared. The property `recovery` tells of a member that lags.
 pub(crate) async fn compare(
     system: &System,
     probes: &Probes,
@@ -31,17 +31,10 @@ pub(crate) async fn compare(
     if members.len() < 2 {
         return Err(gap("the cluster has only one member", ""));
     }
-    let mut groups = Vec::new();
-    if system.definition.is_sharded() && system.definition.state.is_some() {
-        groups = Box::pin(probes.layout()).await.groups;
-    }
-    let mut alike: BTreeMap<Vec<bool>, Vec<&Node>> = BTreeMap::new();
-    for node in members {
-        let own = groups.iter().map(|it| it.has_node(&node.name)).collect();
-        alike.entry(own).or_default().push(node);
-    }
-    alike.retain(|own, nodes| nodes.len() > 1 && (own.is_empty() || own.contains(&true)));
-    let compared = alike.values().map(|it| compare_alike(probes, it, limit));
+    let groups = alike(system, probes, members).await;
+    let compared = groups
+        .iter()
+        .map(|nodes| compare_alike(probes, nodes, limit));
     let severity = |result: &Result<Property, Box<Gap>>| match result.as_ref().map(|it| it.verdict)
     {
         Ok(Verdict::Valid) => 0,
@@ -51,6 +44,26 @@ pub(crate) async fn compare(
     };
     let worst = join_all(compared).await.into_iter().max_by_key(severity);
     worst.unwrap_or_else(|| Err(gap("no two members belong to the same groups", "")))
+}
+
+/// The sets of two or more members that belong to the same groups, and so should have the same data.
+pub(crate) async fn alike<'a>(
+    system: &System,
+    probes: &Probes,
+    members: &[&'a Node],
+) -> Vec<Vec<&'a Node>> {
+    let mut groups = Vec::new();
+    if system.definition.is_sharded() && system.definition.state.is_some() {
+        groups = Box::pin(probes.layout()).await.groups;
+    }
+
+    let mut alike: BTreeMap<Vec<bool>, Vec<&Node>> = BTreeMap::new();
+    for node in members {
+        let own = groups.iter().map(|it| it.has_node(&node.name)).collect();
+        alike.entry(own).or_default().push(node);
+    }
+    alike.retain(|own, nodes| nodes.len() > 1 && (own.is_empty() || own.contains(&true)));
+    alike.into_values().collect()
 }
 
 /// Asks nodes that should have the same data until all of them are at the same position.

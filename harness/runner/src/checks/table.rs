@@ -4,11 +4,10 @@ use std::collections::BTreeSet;
 
 use ordeal_checker::Verdict;
 use ordeal_nemesis::Fault;
-use ordeal_playbook::{Availability, Tolerance};
-use ordeal_store::verdict::{BY_HAND, DaemonExit, FaultRecord, Outcomes, TurnOutcome, excuses};
-use ordeal_yaml::units::Span;
+use ordeal_playbook::Tolerance;
+use ordeal_store::verdict::{BY_HAND, DaemonExit, FaultRecord, TurnOutcome, excuses};
 
-use super::{availability, crashes, recovery};
+use super::{crashes, recovery, stalls};
 
 const SECOND_NS: u64 = 1_000_000_000;
 
@@ -46,27 +45,8 @@ fn cells(fault: &str, outcome: TurnOutcome, node: &str) -> Vec<String> {
     faults[0].last_starts.insert("n1".into(), 1);
     excuses::settle(&mut faults, &[]);
     let of_outage = |from: u64| {
-        let second = |at: u64| {
-            let fails = (from..from + 10).contains(&at);
-            Outcomes {
-                ok: u64::from(!fails),
-                fail: u64::from(fails),
-                info: 0,
-            }
-        };
-        let promise = Availability {
-            within: Span::seconds(3),
-            despite: Vec::new(),
-            during: None,
-            hold_faults: false,
-        };
-        availability::judge(
-            &promise,
-            &(0..90).map(second).collect::<Vec<_>>(),
-            &faults,
-            &[],
-        )
-        .verdict
+        let seconds = "+".repeat(from as usize) + &"-".repeat(10) + "+";
+        stalls::tests::verdict_between_faults(&seconds, &faults, &[])
     };
     let of_exit = |code: u8, second: u64| {
         let (node, log) = (node.to_owned(), String::new());

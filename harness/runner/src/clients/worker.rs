@@ -418,6 +418,7 @@ impl Worker {
         let measurement = Measurement {
             workload: self.workload,
             node: self.node,
+            answered_by: answer.node.unwrap_or(self.node),
             group: None,
             home: self.home,
             access,
@@ -434,7 +435,7 @@ impl Worker {
         let completed = Line {
             error,
             revision: answer.revision,
-            node: Some(&self.nodes[answer.node.unwrap_or(self.node)]),
+            node: Some(&self.nodes[measurement.answered_by]),
             ..line(kind, value)
         };
         let wait = sink.complete(completed, measurement);

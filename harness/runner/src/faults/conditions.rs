@@ -168,7 +168,12 @@ impl Conditions {
             Until::Leader | Until::NewLeader => {
                 let is_as_before = |group: &Group| {
                     let mut before = condition.before.iter();
-                    before.any(|it| it.name == group.name && it.leader == group.leader)
+                    before.any(|earlier| {
+                        earlier.name == group.name
+                            && group
+                                .claimants()
+                                .all(|node| earlier.claimants().any(|it| it == node))
+                    })
                 };
                 let now = self.groups(condition.group.as_ref()).await;
                 now.iter()

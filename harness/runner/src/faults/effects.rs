@@ -1,5 +1,7 @@
 //! Records what a fault has done to the system: what it touched, and whether the leadership moved.
 
+use std::collections::BTreeSet;
+
 use ordeal_nemesis::{Healed, Installed, NemesisError};
 use ordeal_store::verdict::{FaultRecord, Leadership, TurnOutcome};
 use ordeal_system::{Group, Layout};
@@ -119,47 +121,121 @@ pub(super) fn record_leadership(record: &mut FaultRecord, before: String, after:
         moved: !after.is_empty() && !after.contains(&before),
         before,
         after,
+        contested_ns: None,
     });
 }
 
-/// Records the failovers under faults that were not aimed at a leader, but have stopped one or cut it off.
+/// The nodes are polled at least this often.
+const POLL_NS: u64 = 1_000_000_000;
+
+/// A former leader needs a moment to notice that it has been replaced, and Ordeal to ask it.
+const CONTEST_NS_MIN: u64 = 2_000_000_000;
+
+/// A new claim to lead a group, by a node that a fault has separated from its leader.
+struct Succession<'a> {
+    group: &'a str,
+    old: &'a String,
+    new: &'a String,
+}
+
+/// Records the failovers under all faults that have stopped a leader or cut it off, whether or not they were aimed at it. A
+/// successor counts even if the former leader still claims to lead.
 pub(crate) fn record_failovers(records: &mut [FaultRecord], layouts: &[(u64, Layout)]) {
-    /// The nodes are polled at least this often.
-    const POLL_NS: u64 = 1_000_000_000;
     let at = |time_ns: u64| layouts.iter().rfind(|it| it.0 <= time_ns).map(|it| &it.1);
-    for record in records {
-        let end_ns = record.end_ns.unwrap_or(u64::MAX).saturating_add(POLL_NS);
-        let Some((before, after)) = at(record.start_ns).zip(at(end_ns)) else {
+    for record in records.iter_mut().filter(|record| record.is_effective()) {
+        let end_ns = record.end_ns.unwrap_or(u64::MAX);
+        let Some(before) = at(record.start_ns) else {
             continue;
         };
-        let drops = |node: &String, other: &String| {
-            record.grudge.get(node).is_some_and(|it| it.contains(other))
+
+        // A fault on a leader has asked for its successor at its end. For others, the next poll shows it.
+        let is_aimed = record.leadership.is_some();
+        let seen_ns = if is_aimed {
+            end_ns
+        } else {
+            end_ns.saturating_add(POLL_NS)
         };
-        let separates = |old: &String, new: &String| {
-            drops(old, new)
-                || drops(new, old)
-                || (record.targets.contains(old) && !record.targets.contains(new))
+        let after = at(seen_ns).unwrap_or(before);
+        let Some(succession) = succession(record, before, after) else {
+            continue;
         };
-        let is_replaced = |group: &&Group| {
-            let successor = after.named(&group.name).and_then(|it| it.leader.as_ref());
-            group
-                .leader
-                .as_ref()
-                .zip(successor)
-                .is_some_and(|(old, new)| separates(old, new))
-        };
-        let deposed = before.groups.iter().find(is_replaced);
-        if let Some(leader) = deposed.and_then(|it| it.leader.clone())
-            && record.is_effective()
-            && record.leadership.is_none()
-        {
-            record.leadership = Some(Leadership {
-                before: leader,
-                after: after.leaders(),
-                moved: true,
-            });
+
+        // The claim of a node that is down or paused is only its last answer.
+        let keeps_running = FaultRecord::outage_of(&record.kind).is_none();
+        let contested_ns = Some(contested_ns(&succession, record.start_ns, layouts))
+            .filter(|ns| keeps_running && *ns >= CONTEST_NS_MIN);
+        match &mut record.leadership {
+            Some(known) if known.moved || known.before != *succession.old => {
+                known.contested_ns = contested_ns.filter(|_| known.before == *succession.old);
+            }
+            leadership => {
+                let leaders = after.groups.iter().filter_map(|group| {
+                    if group.name == succession.group {
+                        Some(succession.new)
+                    } else {
+                        group.leader.as_ref()
+                    }
+                });
+                let mut seen = BTreeSet::new();
+                *leadership = Some(Leadership {
+                    before: succession.old.clone(),
+                    after: leaders.filter(|it| seen.insert(*it)).cloned().collect(),
+                    moved: true,
+                    contested_ns,
+                });
+            }
         }
     }
+}
+
+fn succession<'a>(
+    record: &FaultRecord,
+    before: &'a Layout,
+    after: &'a Layout,
+) -> Option<Succession<'a>> {
+    let drops = |node: &String, other: &String| {
+        record.grudge.get(node).is_some_and(|it| it.contains(other))
+    };
+    let separates = |old: &String, new: &String| {
+        drops(old, new)
+            || drops(new, old)
+            || (record.targets.contains(old) && !record.targets.contains(new))
+    };
+
+    before.groups.iter().find_map(|group: &Group| {
+        let old = group.leader.as_ref()?;
+        let mut claimants = after.named(&group.name)?.claimants();
+        let new = claimants.find(|new| separates(old, new) && !group.rivals.contains(new))?;
+        Some(Succession {
+            group: &group.name,
+            old,
+            new,
+        })
+    })
+}
+
+/// The length of the first time since `since_ns` in which both nodes claimed to lead. One that never ends counts until the last
+/// report.
+fn contested_ns(succession: &Succession<'_>, since_ns: u64, layouts: &[(u64, Layout)]) -> u64 {
+    let is_contested = |layout: &Layout| {
+        let claims = |node| {
+            layout
+                .named(succession.group)
+                .is_some_and(|it| it.claimants().any(|it| it == node))
+        };
+        claims(succession.old) && claims(succession.new)
+    };
+
+    let mut later = layouts
+        .iter()
+        .skip_while(|(time_ns, layout)| *time_ns < since_ns || !is_contested(layout));
+    let Some((from_ns, _)) = later.next() else {
+        return 0;
+    };
+    let end = later
+        .find(|(_, layout)| !is_contested(layout))
+        .or(layouts.last());
+    end.map_or(0, |(until_ns, _)| until_ns - from_ns)
 }
 
 #[cfg(test)]
@@ -185,6 +261,38 @@ mod tests {
             records.map(|it| it.leadership.is_some()),
             [true, false, false]
         );
+    }
+
+    #[test]
+    fn a_second_claim_is_a_failover_whichever_node_most_others_name() {
+        let claimed_by = |leader: &str, rivals: &[&str]| {
+            let mut layout = Layout::default();
+            layout.groups.push(Group::default());
+            layout.groups[0].leader = Some(leader.into());
+            layout.groups[0].rivals = rivals.iter().map(ToString::to_string).collect();
+            layout
+        };
+        for (leader, rival) in [("n3", "n2"), ("n2", "n3")] {
+            let layouts = [
+                (0, claimed_by("n3", &[])),
+                (3_000_000_000, claimed_by(leader, &[rival])),
+                (7_500_000_000, claimed_by("n2", &[])),
+            ];
+            let mut records = [FaultRecord::example(
+                "partition: leader",
+                &["n3"],
+                2..7,
+                TurnOutcome::Effective,
+            )];
+            record_leadership(&mut records[0], "n3".into(), vec![leader.into()]);
+
+            record_failovers(&mut records, &layouts);
+
+            assert_eq!(
+                records[0].leadership.as_ref().unwrap().to_string(),
+                "the leadership moved from n3 to n2, but n3 also claimed to lead for 4.5 s"
+            );
+        }
     }
 
     #[test]

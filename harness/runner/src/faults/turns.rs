@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use futures::FutureExt;
 use ordeal_nemesis::NemesisError;
 use ordeal_playbook::{Cue, While};
-use ordeal_store::verdict::FaultRecord;
+use ordeal_store::verdict::{FaultRecord, Outage};
 use ordeal_system::generator;
 use rand::RngExt;
 use tokio::sync::{Mutex, watch};
@@ -235,6 +235,21 @@ impl Turns {
     /// True if a turn begins a scene.
     pub(crate) fn recasts(&self, at: usize) -> bool {
         self.shared.board.borrow().turns[at].entry.when.recast
+    }
+
+    /// True if a turn is a restart that could free a member which earlier faults have left behind: one with `read_back`, or
+    /// the last. Others are part of a sequence that silent clients would disturb.
+    pub(crate) fn may_hide_lag(&self, at: usize) -> bool {
+        let board = self.shared.board.borrow();
+        let entry = &board.turns[at].entry;
+        let restarts = matches!(
+            FaultRecord::outage_of(entry.fault.kind()),
+            Some(Outage::Down | Outage::Restart)
+        );
+        let is_last = board.turns[at + 1..]
+            .iter()
+            .all(|it| it.entry.when.from != Some(Cue::Recovery));
+        restarts && (entry.when.read_back || is_last) && board.struck() > 0
     }
 
     /// Skips a turn with `from: recovery`, and those that follow from it.

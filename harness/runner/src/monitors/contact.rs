@@ -73,7 +73,7 @@ async fn watch(deployed: &Deployed, recorder: &Recorder, contacts: &mut Contacts
         if woke_ns - slept_ns > INTERVAL.as_nanos() as u64 + LATE_NS {
             contacts.push((slept_ns..woke_ns, Contact::Suspended));
         }
-        let answered_ns = deployed.tally.read(|it| it.silences.last_write_ns());
+        let answered_ns = deployed.tally.read(|it| it.timeline.last_progress_ns());
         if answered_ns >= slept_ns {
             previous = None;
             continue;

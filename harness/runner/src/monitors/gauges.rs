@@ -28,7 +28,7 @@ const RECORD_INTERVAL_NS: u64 = 1_000_000_000;
 #[derive(Default)]
 pub(crate) struct Polled {
     pub(crate) gauges: GaugeSeries,
-    /// The groups from each time on.
+    /// The groups from each time on. The last are repeated with the time at which the polling ended.
     pub(crate) layouts: Vec<(u64, Layout)>,
     /// Set if the polling has ended early.
     pub(crate) gap: Option<Gap>,
@@ -65,10 +65,13 @@ pub(crate) fn start(
             }
             () = stopped(stop) => None,
         };
-        Polled {
-            gap,
-            ..poller.polled.into_inner().expect("no holder panics")
+        let mut reported = poller.polled.into_inner().expect("no holder panics");
+        if let Some((_, last)) = reported.layouts.last() {
+            reported
+                .layouts
+                .push((poller.recorder.now_ns(), last.clone()));
         }
+        Polled { gap, ..reported }
     })
 }
 

@@ -63,7 +63,7 @@ impl History {
         round.step = Some((Instant::now(), patience));
         round.written.clear();
         round.writers.clear();
-        round.duties.renew();
+        round.duties.renew(self.recorder.now_ns());
     }
 
     /// Returns the time of the longest step so far.

@@ -9,7 +9,7 @@ use crate::tally::{Access, Unserved};
 
 impl Recovery<'_> {
     /// What the daemon that was held up most has done with its time, or else how long Ordeal itself has waited.
-    fn describe_load(&self) -> String {
+    pub(super) fn describe_load(&self) -> String {
         let starved = self.members.iter().filter(|it| it.pace.is_starved());
         match starved.min_by_key(|it| it.pace.unhindered()) {
             Some(member) => format!(": {} {}", member.node.name, member.pace),
@@ -17,9 +17,13 @@ impl Recovery<'_> {
         }
     }
 
+    pub(super) fn is_harness_starved(&self) -> bool {
+        5 * self.lag > self.healed.elapsed()
+    }
+
     pub(super) async fn conclude(&mut self, unserved: &[Unserved]) -> Observed {
-        let is_starved = self.members.iter().any(|it| it.pace.is_starved())
-            || 5 * self.lag > self.healed.elapsed();
+        let is_starved =
+            self.members.iter().any(|it| it.pace.is_starved()) || self.is_harness_starved();
         let mut problems: Vec<Problem> = self
             .members
             .iter()
@@ -74,7 +78,7 @@ impl Recovery<'_> {
         if self
             .deployed
             .tally
-            .read(|counts| counts.service.awaits_writes(true, self.window()))
+            .read(|counts| counts.service().awaits_any_write())
         {
             let cause = format!("no write was tried after {}", self.occasion);
             gaps.push((

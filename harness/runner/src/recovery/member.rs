@@ -146,10 +146,14 @@ impl<'a> Member<'a> {
 
     pub(super) async fn sample(&mut self, deployed: &Deployed) {
         if self.pace.is_due(Instant::now()) {
-            match deployed.deployment.activity(self.node).await {
-                Ok(activity) => self.pace.add(Instant::now(), activity),
-                Err(error) => self.state = Some(State::Unreachable(error.to_string())),
-            }
+            self.sample_now(deployed).await;
+        }
+    }
+
+    pub(super) async fn sample_now(&mut self, deployed: &Deployed) {
+        match deployed.deployment.activity(self.node).await {
+            Ok(activity) => self.pace.add(Instant::now(), activity),
+            Err(error) => self.state = Some(State::Unreachable(error.to_string())),
         }
     }
 }

@@ -1,13 +1,16 @@
 //! Waits for the members to come back after the final heal, while the clients keep working.
 //!
 //! The system has the time that its file states in `ready.within`. Slow is not dead: the wait goes on while
-//! a daemon shows signs of work, and a machine that starves it leaves the verdict unknown.
+//! a daemon works, and a machine that starves it leaves the verdict unknown. Answering Ordeal is no work, so the clients
+//! and the probes pause to find that out. Once all members serve, they must [`catch_up`].
 //! [`checks::recovery`](super::checks::recovery) judges what was seen.
 
+mod catch_up;
 mod conclusion;
 mod member;
 mod pace;
 mod roster;
+mod snapshots;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -21,6 +24,7 @@ use super::checks::recovery::{Observed, Problem};
 use super::recorder::Recorder;
 use super::tally::Unserved;
 use super::{Deployed, RunContext};
+use crate::clients::pauses::Silencer;
 use crate::monitors::own_waits::{OwnWaits, THREADS};
 use member::{Duty, Member, State};
 pub(super) use roster::members;
@@ -28,7 +32,10 @@ pub(super) use roster::members;
 /// Clients get at least this long to be served again, since they need time to reconnect.
 const SERVICE_TIME_MIN: Duration = Duration::from_secs(10);
 
-/// While a daemon works, it gets three times the stated time more, but at least and at most this.
+/// A daemon that works gets this many times the stated time.
+const WORKING_TIMES: u32 = 2;
+
+/// One that its machine holds up gets three times the stated time more, but at least and at most this.
 const EXTENSION: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(180));
 
 /// A busy machine is no excuse for a daemon that has had this many times the stated time without any wait.
@@ -37,6 +44,10 @@ const UNHINDERED_TIMES: u32 = 2;
 
 /// A daemon that has done nothing for this long is not coming back.
 const IDLE_MAX: Duration = Duration::from_secs(5);
+
+/// While nobody asks it, a daemon gets this long to finish the earlier requests, and then this long to show work of its own.
+const SETTLING: Duration = Duration::from_secs(1);
+const LISTENING: Duration = Duration::from_secs(3);
 
 /// The pause between two looks is an eighth of the time so far, but at least and at most this.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
@@ -64,6 +75,8 @@ pub(super) struct Recovery<'a> {
     lag: Duration,
     /// As they were when the first operation had timed out.
     own_waits: Option<OwnWaits>,
+    /// The time for which the clients were paused, to see if the daemons work without them.
+    silence: Option<Duration>,
 }
 
 impl<'a> Recovery<'a> {
@@ -114,6 +127,7 @@ impl<'a> Recovery<'a> {
             late: None,
             lag: Duration::ZERO,
             own_waits: None,
+            silence: None,
         };
         if recovery.may_start() {
             join_all(
@@ -220,26 +234,23 @@ impl<'a> Recovery<'a> {
 
     /// A client that still calls a node completes an operation within this time.
     fn window(&self) -> Duration {
-        2 * self
-            .context
-            .plan
-            .system
-            .definition
-            .client
-            .timeout
-            .0
-            .max(Duration::from_millis(1500))
+        let timeout = self.context.plan.system.definition.client.timeout.0;
+        2 * timeout.max(Duration::from_millis(1500)) + self.silence.unwrap_or_default()
     }
 
     fn unserved(&self) -> Vec<Unserved> {
         let (now_ns, window) = (self.recorder.now_ns(), self.window());
         self.deployed
             .tally
-            .read(|counts| counts.service.unserved(now_ns, window))
+            .read(|counts| counts.service().unserved(now_ns, window))
     }
 
     /// Waits until all members serve, or cannot be expected to any more. None if the run ends early.
-    pub(super) async fn wait(&mut self, clients_work: impl Fn() -> bool) -> Option<Observed> {
+    pub(super) async fn wait(
+        &mut self,
+        clients: &Silencer,
+        clients_work: impl Fn() -> bool,
+    ) -> Option<Observed> {
         let (mut is_shown, began) = (false, Instant::now());
         loop {
             if self.context.ending.is_requested() {
@@ -258,32 +269,74 @@ impl<'a> Recovery<'a> {
                 }
                 self.sample(&unserved).await;
                 self.note_lateness(&unserved);
-                if self.is_hopeless(&unserved) {
+                if self.is_hopeless(&unserved) || self.works_only_for_us(&unserved, clients).await {
                     return Some(self.conclude(&unserved).await);
                 } else if self.is_too_dear() {
                     let mut observed = self.conclude(&unserved).await;
-                    for problem in &mut observed.problems {
-                        problem.doubt =
-                            Some("the search did not wait for longer; a replay does".into());
-                    }
+                    doubt_for_haste(&mut observed.problems);
                     return Some(observed);
                 }
             }
-            let (pause, asleep) = (
-                (began.elapsed() / 8).clamp(PAUSE.0, PAUSE.1),
-                Instant::now(),
-            );
-            self.context.ending.sleep(pause).await;
-            self.lag += asleep.elapsed().saturating_sub(pause);
+            self.pause(began).await;
         }
+    }
+
+    /// Sleeps between two looks of a wait, and notes if the harness wakes up late.
+    async fn pause(&mut self, began: Instant) {
+        let pause = (began.elapsed() / 8).clamp(PAUSE.0, PAUSE.1);
+        let asleep = Instant::now();
+        self.context.ending.sleep(pause).await;
+        self.lag += asleep.elapsed().saturating_sub(pause);
+    }
+
+    /// True if the wait only goes on because daemons show signs of work, and these stop when Ordeal stops asking. A server
+    /// spends time on each request that it fails, and may log it. This is tried once.
+    async fn works_only_for_us(&mut self, unserved: &[Unserved], clients: &Silencer) -> bool {
+        if self.silence.is_some()
+            || !self.is_overdue(unserved)
+            || self.sampled(unserved).any(|it| self.is_starting(it))
+        {
+            return false;
+        }
+
+        let began = Instant::now();
+        let _silence = clients.silence().await;
+        self.context.ending.sleep(SETTLING).await;
+        self.sample_now(unserved).await;
+        let listening = Instant::now();
+        self.context.ending.sleep(LISTENING).await;
+        self.sample_now(unserved).await;
+        self.silence = Some(began.elapsed());
+
+        // A member may have become ready meanwhile.
+        let unready = self.members.iter().filter(|it| !it.is_ready()).count();
+        self.look().await;
+        !self.context.ending.is_requested()
+            && self.members.iter().filter(|it| !it.is_ready()).count() >= unready
+            && !self
+                .sampled(unserved)
+                .any(|it| it.pace.has_worked_since(listening))
+    }
+
+    async fn sample_now(&mut self, unserved: &[Unserved]) {
+        let pending = self
+            .members
+            .iter_mut()
+            .filter(|it| is_pending(it, unserved));
+        join_all(
+            pending
+                .take(MEMBERS_SAMPLED_MAX)
+                .map(|it| it.sample_now(self.deployed)),
+        )
+        .await;
     }
 
     /// True if more time may show whether some node takes writes.
     fn awaits_writes(&self, waited: Duration) -> bool {
         let window = self.window();
         self.deployed.tally.read(|counts| {
-            (waited < window && counts.service.awaits_writes(false, window))
-                || (waited < SERVICE_TIME_MIN && counts.service.awaits_writes(true, window))
+            (waited < window && counts.service().awaits_write_on_a_node(window))
+                || (waited < SERVICE_TIME_MIN && counts.service().awaits_any_write())
         })
     }
 
@@ -379,18 +432,34 @@ impl<'a> Recovery<'a> {
         limit.is_some_and(|it| self.healed.elapsed() > it.max(self.service_time() + IDLE_MAX))
     }
 
+    /// The longest wait for daemons that work.
+    fn time_max(&self) -> Duration {
+        if self.members.iter().any(|it| it.pace.is_starved()) || self.is_harness_starved() {
+            self.service_time() + (3 * self.stated).clamp(EXTENSION.0, EXTENSION.1)
+        } else {
+            WORKING_TIMES * self.service_time()
+        }
+    }
+
     fn is_hopeless(&self, unserved: &[Unserved]) -> bool {
         let elapsed = self.healed.elapsed();
-        let extension = (3 * self.stated).clamp(EXTENSION.0, EXTENSION.1);
         let is_waived = self.context.plan.loaded.playbook.expect.unrecovered == Tolerance::Allowed;
         let is_repeated = self.deployed.awaited.has_shown()
             && self.members.iter().any(Member::has_failed_enough_starts);
-        if is_repeated
-            || elapsed >= self.service_time() + extension
-            || (is_waived && elapsed >= self.stated)
-        {
+        if is_repeated || elapsed >= self.time_max() || (is_waived && elapsed >= self.stated) {
             return true;
         }
+
+        let may_come_back = |member: &Member<'_>| {
+            self.is_starting(member)
+                || (self.is_awaited(member) && member.pace.may_be_working(IDLE_MAX))
+        };
+        self.is_overdue(unserved) && !self.sampled(unserved).any(may_come_back)
+    }
+
+    /// True if the system has had the time that its file states, and all failures are proven.
+    fn is_overdue(&self, unserved: &[Unserved]) -> bool {
+        let elapsed = self.healed.elapsed();
         // The clients of a node that is not ready fail anyway.
         let is_unready = |at: usize| {
             self.members
@@ -400,16 +469,22 @@ impl<'a> Recovery<'a> {
         let mut failing = unserved
             .iter()
             .filter(|it| !it.node.is_some_and(is_unready));
-        let may_come_back = |member: &Member<'_>| match member.state {
+        elapsed >= self.stated && failing.all(|it| it.is_proven && elapsed >= self.service_time())
+    }
+
+    /// False if a member need not come back, or if no further time can help it.
+    fn is_awaited(&self, member: &Member<'_>) -> bool {
+        match member.state {
             Some(State::Unreachable(_)) => false,
             Some(State::Exited) if !self.may_start() => false,
-            _ if member.duty == Duty::Excused || member.keeps_exiting() => false,
-            None | Some(State::Exited) => true,
-            _ => member.is_on_probation() || member.pace.may_be_working(IDLE_MAX),
-        };
-        elapsed >= self.stated
-            && failing.all(|it| it.is_proven && elapsed >= self.service_time())
-            && !self.sampled(unserved).any(may_come_back)
+            _ => member.duty != Duty::Excused && !member.keeps_exiting(),
+        }
+    }
+
+    /// True if a member is about to be started again, or has just been.
+    fn is_starting(&self, member: &Member<'_>) -> bool {
+        self.is_awaited(member)
+            && (matches!(member.state, None | Some(State::Exited)) || member.is_on_probation())
     }
 
     /// True if each daemon that its machine has slowed down has had enough time nevertheless.
@@ -417,6 +492,13 @@ impl<'a> Recovery<'a> {
         let enough = UNHINDERED_TIMES * self.service_time() + self.lag;
         let mut starved = self.members.iter().filter(|it| it.pace.is_starved());
         self.healed.elapsed() >= enough && starved.all(|it| it.pace.unhindered() >= enough)
+    }
+}
+
+/// A search has ended the wait before these problems were proven.
+fn doubt_for_haste(problems: &mut [Problem]) {
+    for problem in problems {
+        problem.doubt = Some("the search did not wait for longer; a replay does".into());
     }
 }
 

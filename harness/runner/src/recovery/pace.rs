@@ -54,6 +54,11 @@ impl Pace {
         }
     }
 
+    /// True if a sample has shown work since a time.
+    pub(super) fn has_worked_since(&self, time: Instant) -> bool {
+        self.worked.is_some_and(|worked| worked > time)
+    }
+
     /// True unless the samples show that it has done nothing for some time.
     pub(super) fn may_be_working(&self, time: Duration) -> bool {
         let times = self.last.zip(self.worked);

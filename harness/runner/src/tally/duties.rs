@@ -10,13 +10,14 @@ use ordeal_system::generator::Invocation;
 
 use super::measurement::{Access, Measurement, Period};
 use super::readback::Readback;
-use super::service::Service;
+use super::timeline::{Expectations, Service, Timeline};
 use crate::plan::Plan;
 use crate::recorder::Line;
 
 #[derive(Debug, Default, Clone)]
 pub(crate) struct Duties {
-    service: Service,
+    timeline: Timeline,
+    expected: Expectations,
     readback: Readback,
 }
 
@@ -54,20 +55,21 @@ impl Duties {
                 },
                 is_unmet: false,
                 node,
+                answered_by: node,
                 home: node,
                 refused: false,
                 is_refusal: false,
                 invoked_ns: 0,
                 latency: Duration::ZERO,
             };
-            duties.service.count(0, None, &measurement);
+            duties.timeline.add(0, None, None, &measurement);
         }
         duties
     }
 
     /// From now on, each node must serve again.
-    pub(crate) fn renew(&mut self) {
-        self.service.healed(0);
+    pub(crate) fn renew(&mut self, now_ns: u64) {
+        self.expected.heal(self.timeline.mark(now_ns));
         self.readback = Readback::default();
     }
 
@@ -77,12 +79,16 @@ impl Duties {
         } else {
             op.access = Access::Write;
         }
-        self.service.count(time_ns, line.error, &op);
+        self.timeline.add(time_ns, None, line.error, &op);
     }
 
     /// A node that fails the reads or the writes of a workload.
     pub(crate) fn failing(&self, plan: &Plan, workload: usize, access: Access) -> Option<String> {
-        let unserved = self.service.unserved(0, Duration::MAX).into_iter();
+        let service = Service {
+            timeline: &self.timeline,
+            expected: &self.expected,
+        };
+        let unserved = service.unserved(0, Duration::MAX).into_iter();
         let mut own = unserved.filter(|it| (it.workload, it.access) == (workload, access));
         let node = own
             .find_map(|it| it.node)

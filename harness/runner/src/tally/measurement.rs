@@ -46,6 +46,8 @@ pub(crate) struct Measurement {
     pub(crate) is_unmet: bool,
     /// Index of the node that was called.
     pub node: usize,
+    /// Index of the node that has answered. It differs if the client has turned to another one.
+    pub(crate) answered_by: usize,
     /// The [number](super::KeyGroups) of the group that has its key. The tally sets it.
     #[serde(skip)]
     pub(crate) group: Option<usize>,
@@ -93,6 +95,7 @@ impl Measurement {
             outcome,
             is_unmet: false,
             node,
+            answered_by: node,
             group: None,
             home: node,
             refused: false,

@@ -5,16 +5,15 @@ mod duties;
 mod groups;
 mod measurement;
 mod readback;
-mod service;
-pub(crate) mod silences;
+pub(crate) mod timeline;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use ordeal_store::record::Membership;
-use ordeal_store::verdict::{DaemonExit, Figures, Latency, Outcomes};
+use ordeal_store::verdict::{DaemonExit, Figures, Latency, OperationKind, OutageRecord, Outcomes};
 use ordeal_system::{Layout, Outcome, UNREADABLE_VALUE};
 use tokio::sync::mpsc;
 
@@ -24,8 +23,8 @@ pub(crate) use duties::Duties;
 pub(crate) use groups::KeyGroups;
 pub(crate) use measurement::{Access, Measurement, Period};
 pub(crate) use readback::{Readback, Unread};
-pub(crate) use service::{Service, Unserved};
-use silences::Silences;
+use timeline::{Expectations, Service};
+pub(crate) use timeline::{Timeline, Unserved};
 
 /// Number of distinct errors that are counted separately.
 const ERRORS_MAX: usize = 32;
@@ -35,6 +34,9 @@ const ERRORS_MAX: usize = 32;
 /// with its node.
 const CLIENT_ENDS_MAX: u64 = 10;
 const OPERATIONS_PER_CLIENT_END: u64 = 10;
+
+/// A shorter pause of all clients is part of their rate.
+pub(crate) const UNASKED_NS_MIN: u64 = 1_000_000_000;
 
 /// Latencies are capped at ten minutes.
 const LATENCY_US_MAX: u64 = 600_000_000;
@@ -50,12 +52,10 @@ pub(crate) struct Counts {
     waiters: Vec<Waiter>,
     /// The clients ignore their rate until this many writes have succeeded.
     hurry_until: u64,
-    last_ok_ns: u64,
-    longest_gap_ns: u64,
-    /// End of the final heal.
-    healed_ns: Option<u64>,
-    /// For each node, its first success or redirect to the leader after the final heal.
-    recovered_ns: Vec<Option<u64>>,
+    /// The nodes whose clients must be served again after the latest heal.
+    awaited_clients: BTreeSet<usize>,
+    node_count: usize,
+    expected: Expectations,
     /// How often a client program ended and had to be restarted.
     pub(crate) client_ends: u64,
     /// The largest uncertainty of a time that a client host has recorded, for each second.
@@ -63,8 +63,7 @@ pub(crate) struct Counts {
     /// Outcomes by period, index of the workload, and function.
     outcomes: BTreeMap<(Period, usize, String), Outcomes>,
     pub(crate) readback: Readback,
-    pub service: Service,
-    pub(crate) silences: Silences,
+    pub(crate) timeline: Timeline,
     pub(crate) groups: KeyGroups,
     /// Each configuration that the nodes have reported, in order.
     pub(crate) members: Vec<Membership>,
@@ -78,9 +77,7 @@ pub(crate) struct Counts {
     /// By index of the workload. Only workloads with a successful transaction have an entry.
     pub contention: BTreeMap<usize, Contention>,
     pub errors: BTreeMap<String, u64>,
-    /// Outcomes of all operations but reads, by second of the run.
-    pub writes: Vec<Outcomes>,
-    /// The same, by index of the workload.
+    /// Outcomes of all operations but reads, by index of the workload.
     pub(crate) workload_writes: BTreeMap<usize, Outcomes>,
     /// The number of successful responses without a readable value.
     pub unreadable: u64,
@@ -101,8 +98,11 @@ impl Tally {
     /// `spare` has the indexes of the nodes that are no members at the start.
     pub(crate) fn new(nodes: usize, spare: impl IntoIterator<Item = usize>) -> Tally {
         Tally(Mutex::new(Counts {
-            recovered_ns: vec![None; nodes],
-            service: Service::new(spare.into_iter().collect()),
+            node_count: nodes,
+            expected: Expectations {
+                spare: spare.into_iter().collect(),
+                ..Expectations::default()
+            },
             ..Counts::default()
         }))
     }
@@ -141,30 +141,35 @@ impl Tally {
     }
 
     pub(crate) fn fault_begins(&self) {
-        self.lock().service.fault_begins();
+        let mut counts = self.lock();
+        if counts.expected.first_fault_ns.is_none() {
+            counts.expected.first_fault_ns = Some(counts.timeline.mark(0));
+        }
     }
 
     /// Starts measuring the recovery.
     pub(crate) fn healed(&self, time_ns: u64) {
         let mut counts = self.lock();
-        counts.healed_ns = Some(time_ns);
-        counts.recovered_ns.fill(None);
-        counts.service.healed(time_ns);
+        let mark_ns = counts.timeline.mark(time_ns);
+        counts.expected.heal(mark_ns);
+        counts.awaited_clients = (0..counts.node_count).collect();
     }
 
     /// Ignores a node that is not a member when measuring the recovery time.
     pub(crate) fn exclude_from_recovery(&self, node: usize) {
-        self.lock().recovered_ns[node] = Some(0);
+        self.lock().awaited_clients.remove(&node);
     }
 
     /// Does not expect a node to serve, until the next heal.
     pub(crate) fn exempt_from_service(&self, node: usize) {
-        self.lock().service.exempt(node);
+        self.lock().expected.exempt.insert(node);
     }
 
     /// Does not hold the failures so far against a node.
     pub(crate) fn became_ready(&self, node: usize) {
-        self.lock().service.became_ready(node);
+        let mut counts = self.lock();
+        let mark_ns = counts.timeline.mark(0);
+        counts.expected.ready_ns.insert(node, mark_ns);
     }
 
     pub(crate) fn count(&self, time_ns: u64, line: Line<'_>, op: Measurement) {
@@ -211,11 +216,6 @@ impl Tally {
         bounds[second] = bounds[second].max(uncertainty_ns);
     }
 
-    /// Ends the measurement of outages: one may last until now.
-    pub(crate) fn close(&self, time_ns: u64) {
-        self.lock().note_gap(time_ns);
-    }
-
     pub(crate) fn total(&self) -> Outcomes {
         self.lock().total()
     }
@@ -242,7 +242,15 @@ impl Counts {
     }
 
     pub(crate) fn is_healed(&self) -> bool {
-        self.healed_ns.is_some()
+        self.expected.healed_ns.is_some()
+    }
+
+    /// Which nodes serve since the latest heal.
+    pub(crate) fn service(&self) -> Service<'_> {
+        Service {
+            timeline: &self.timeline,
+            expected: &self.expected,
+        }
     }
 
     fn count(&mut self, time_ns: u64, line: Line<'_>, mut op: Measurement) {
@@ -261,27 +269,20 @@ impl Counts {
         }
         self.readback.count(self.period, time_ns, line, &op);
         let is_ok = op.outcome == Outcome::Ok;
-        if self.period != Period::Final {
+        // Waiting for the final reads is not an outage.
+        if self.period == Period::Final {
+            self.timeline.add_for_clients(time_ns, &op);
+        } else {
             self.count_write(time_ns, op);
-            self.service.count(time_ns, error, &op);
-            self.silences.count(time_ns, line.key, error, &op);
+            self.timeline.add(time_ns, line.key, error, &op);
         }
         if self.period != Period::Final && is_ok && f == "txn" {
             let contention = self.contention.entry(op.workload).or_default();
             contention.count(line.value, &(op.invoked_ns..time_ns));
         }
-        if (is_ok || op.refused) && self.healed_ns.is_some_and(|healed| time_ns > healed) {
-            let first = &mut self.recovered_ns[op.home];
-            *first = Some(first.map_or(time_ns, |first| first.min(time_ns)));
-        }
         if !is_ok {
             return;
         }
-        // Waiting for the final reads is not an outage.
-        if self.period != Period::Final {
-            self.note_gap(time_ns);
-        }
-        self.last_ok_ns = self.last_ok_ns.max(time_ns);
         if !self.latencies_us.contains_key(f) {
             let histogram = Histogram::new_with_bounds(1, LATENCY_US_MAX, 3);
             let histogram = histogram.expect("the bounds are valid");
@@ -303,7 +304,7 @@ impl Counts {
             return true;
         }
         let is_new = self.period == Period::Before
-            && self.service.has_served(op.node)
+            && self.timeline.has_served(op.node)
             && known.len() < ERRORS_MAX;
         known.extend(is_new.then(|| error.to_owned()));
         is_new
@@ -313,11 +314,6 @@ impl Counts {
         if op.access == Access::Read || op.is_unmet {
             return;
         }
-        let second = (time_ns / 1_000_000_000) as usize;
-        if self.writes.len() <= second {
-            self.writes.resize(second + 1, Outcomes::default());
-        }
-        self.writes[second].count(op.outcome);
         let own = self.workload_writes.entry(op.workload).or_default();
         own.count(op.outcome);
         if op.outcome == Outcome::Ok {
@@ -328,22 +324,29 @@ impl Counts {
         }
     }
 
-    fn note_gap(&mut self, time_ns: u64) {
-        let gap_ns = time_ns.saturating_sub(self.last_ok_ns);
-        self.longest_gap_ns = self.longest_gap_ns.max(gap_ns);
+    /// The longest time in which no client asked anything, unless it is brief.
+    fn longest_unasked(&self) -> Option<Duration> {
+        let pauses = self.timeline.unasked(UNASKED_NS_MIN).into_iter();
+        pauses
+            .map(|pause| Duration::from_nanos(pause.end - pause.start))
+            .max()
     }
 
-    /// The longest time without an `ok` operation.
-    pub(crate) fn longest_outage(&self) -> Duration {
-        Duration::from_nanos(self.longest_gap_ns)
+    /// The longest time in which the system is not known to have served.
+    pub(crate) fn longest_without_service(&self) -> Duration {
+        let outages = self.timeline.outages();
+        let lengths = outages.iter().map(OutageRecord::length);
+        lengths
+            .chain(self.longest_unasked())
+            .max()
+            .unwrap_or_default()
     }
 
     /// Time from the final heal until clients of every node succeeded again. None if those of some
     /// node never did.
     pub(crate) fn recovery(&self) -> Option<Duration> {
-        let recovered: Option<Vec<u64>> = self.recovered_ns.iter().copied().collect();
-        let last = recovered?.into_iter().max()?;
-        Some(Duration::from_nanos(last.saturating_sub(self.healed_ns?)))
+        self.service()
+            .time_to_serve(self.awaited_clients.iter().copied())
     }
 
     /// The outcomes of the operations that `select` accepts by period, workload and function.
@@ -387,6 +390,14 @@ impl Counts {
         let latencies = self.latencies_us.iter();
         let transactions: u64 = self.contention.values().map(|it| it.transactions).sum();
         let contended: u64 = self.contention.values().map(|it| it.contended).sum();
+
+        let outages = self.timeline.outages();
+        let longest_outage = outages.iter().copied().max_by_key(OutageRecord::length);
+        let longest_ms = |kind| {
+            let own = outages.iter().filter(|outage| outage.kind == kind);
+            milliseconds(own.map(OutageRecord::length).max().unwrap_or_default())
+        };
+
         Figures {
             ops: ok + fail + info,
             ok,
@@ -400,16 +411,22 @@ impl Counts {
             seconds,
             functions,
             latency: latencies.map(|(f, it)| (f.clone(), latency(it))).collect(),
-            longest_outage_ms: self.longest_outage().as_secs_f64() * 1e3,
-            longest_write_outage_ms: Some(self.silences.longest_ms(Access::Write)),
-            longest_read_outage_ms: Some(self.silences.longest_ms(Access::Read)),
-            recovery_ms: self.recovery().map(|it| it.as_secs_f64() * 1e3),
+            longest_outage,
+            longest_outage_ms: longest_outage.map_or(0.0, |it| milliseconds(it.length())),
+            longest_write_outage_ms: Some(longest_ms(OperationKind::Writes)),
+            longest_read_outage_ms: Some(longest_ms(OperationKind::Reads)),
+            longest_unasked_ms: self.longest_unasked().map(milliseconds),
+            recovery_ms: self.recovery().map(milliseconds),
             client_restarts: self.client_ends,
             contention: (transactions > 0).then(|| contended as f64 / transactions as f64),
             errors: self.errors.clone(),
             ..Figures::default()
         }
     }
+}
+
+fn milliseconds(time: Duration) -> f64 {
+    time.as_secs_f64() * 1e3
 }
 
 #[cfg(test)]
@@ -449,7 +466,11 @@ mod tests {
             let op = Measurement::example(Access::Conditional, Outcome::Fail, 0, 0);
             let error = Some(error);
             tally.count(2, Line { error, ..read() }, Measurement { is_unmet, ..op });
-            tally.counts().writes.first().map_or(0, |it| it.fail)
+            tally
+                .counts()
+                .workload_writes
+                .get(&0)
+                .map_or(0, |it| it.fail)
         };
         assert_eq!(fail("busy", false), 0);
         tally.enter(Period::During);
@@ -478,12 +499,31 @@ mod tests {
 
     #[test]
     fn an_outage_can_last_until_the_end_of_the_run() {
-        let tally = Tally::new(1, []);
-        tally.count(5, read(), measured(Outcome::Ok, 0));
-        tally.count(90, read(), measured(Outcome::Fail, 0));
-        tally.count(25, read(), measured(Outcome::Ok, 0));
-        tally.close(100);
-        assert_eq!(tally.counts().longest_outage(), Duration::from_nanos(75));
+        let counts = Counts {
+            timeline: timeline::tests::timeline(&["++---"]),
+            ..Counts::default()
+        };
+        let figures = counts.figures(5.0);
+        assert_eq!(figures.longest_outage_ms.round() as u64, 2_800);
+        assert!(!figures.longest_outage.unwrap().has_ended);
+    }
+
+    #[test]
+    fn time_in_which_nobody_asked_is_neither_an_outage_nor_service() {
+        let counts = Counts {
+            timeline: timeline::tests::timeline(&["++          +"]),
+            ..Counts::default()
+        };
+        let figures = counts.figures(13.0);
+        assert_eq!(figures.longest_outage, None);
+        assert_eq!(
+            figures.longest_unasked_ms.map(|it| it.round() as u64),
+            Some(10_200)
+        );
+        assert_eq!(
+            counts.longest_without_service(),
+            Duration::from_millis(10_200)
+        );
     }
 
     #[test]

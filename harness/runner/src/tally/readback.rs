@@ -1,6 +1,6 @@
 //! The account of the final reads: which keys were read back, and which keep answering with an error.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use ordeal_system::Outcome;
 
@@ -25,6 +25,9 @@ struct Reads {
     keys: BTreeMap<String, bool>,
     /// The nodes that have served an operation after the final heal.
     nodes: BTreeMap<String, NodeReads>,
+    /// The indexes of the nodes to which a successful final read was sent, and of those that have answered one.
+    called: BTreeSet<usize>,
+    answering: BTreeSet<usize>,
 }
 
 #[derive(Debug, Default, Clone)]
@@ -139,6 +142,14 @@ impl Readback {
         unread.map(|(node, _)| node.as_str()).collect()
     }
 
+    /// The nodes whose own data no final read of a workload has shown, because others have answered in their place.
+    pub(crate) fn nodes_bypassed(&self, workload: usize) -> impl Iterator<Item = usize> {
+        let reads = self.0.get(&workload).into_iter();
+        reads
+            .flat_map(|it| it.called.difference(&it.answering))
+            .copied()
+    }
+
     /// For each workload, the first key that no node can read, or else the first of each node.
     pub(crate) fn unread(&self) -> Vec<Unread> {
         let mut all = Vec::new();
@@ -184,6 +195,10 @@ impl Reads {
     fn count_final(&mut self, time_ns: u64, line: Line<'_>, op: &Measurement) {
         for key in keys(line, false) {
             *self.keys.entry(key.to_owned()).or_default() |= op.is_answered();
+        }
+        if op.outcome == Outcome::Ok {
+            self.called.insert(op.node);
+            self.answering.insert(op.answered_by);
         }
         let Some(node) = line.node.and_then(|node| self.nodes.get_mut(node)) else {
             return;

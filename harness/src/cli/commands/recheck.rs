@@ -1,12 +1,14 @@
 //! `ordeal recheck`: checks a recorded history again.
 
-use anyhow::{bail, ensure};
+use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use ordeal_checker::Model;
 use ordeal_checker::transactions::NamedLevel;
 use ordeal_control::stderr::note;
 use ordeal_review::report::Report;
-use ordeal_runner::checks::judge;
+use ordeal_review::upstream::stored_system;
+use ordeal_runner::checks::{judge, stalls};
+use ordeal_store::logs::RunLogs;
 use ordeal_store::record::{Part, RunRecord};
 use ordeal_store::verdict::Results;
 use serde_json::Value;
@@ -59,6 +61,15 @@ impl Recheck {
         } else {
             Results::unfinished(false)
         };
+        if stalls::has_unjudged_stall(&results) {
+            let stored = Report::new(folder.path(), record.clone(), results.clone())?;
+            let system =
+                stored_system(&stored).context("cannot read the promises of the run's system")?;
+            let logs = RunLogs::new(folder.path(), &record);
+            stalls::judge_again(&mut results, &system, &|node, since_ns| {
+                logs.since(node, since_ns)
+            });
+        }
         let properties = judge::judge(folder.path(), &parts, &results.faults)?;
         let (earlier, failures) = (
             judge::failures(&results.properties),

@@ -68,7 +68,7 @@ struct Row {
     reason: Option<String>,
     /// See [`is_miss`].
     is_miss: bool,
-    /// True if it is valid, but has a long stall.
+    /// True if it has a stall that is longer than promised, or else long.
     is_stalled: bool,
 }
 
@@ -123,8 +123,7 @@ impl Runs {
             let numbers = [row.ops, row.faults as u64, row.seed].map(|it| it.to_string());
             let reason = row.reason.iter().filter(|_| has_reasons);
             let reason = reason.map(|it| clip(&plain(it), REASON_BYTES_MAX));
-            let stalled = if row.is_stalled { ", but stalled" } else { "" };
-            let cells = [row.run.clone(), format!("{}{stalled}", row.verdict)].into_iter();
+            let cells = [row.run.clone(), row.verdict.to_string()].into_iter();
             table.add_row(cells.chain(numbers).chain(reason));
         }
         // Names must stay whole, to be copied.
@@ -176,7 +175,9 @@ fn row(name: &str, folder: &RunFolder) -> Row {
             .iter()
             .zip(&results)
             .any(|(record, results)| is_miss(record, results)),
-        is_stalled: results.as_ref().is_some_and(Results::is_valid_but_stalled),
+        is_stalled: results
+            .as_ref()
+            .is_some_and(|it| !it.figures.stalls.is_empty()),
         seed: record.map_or(0, |record| record.seed),
         ops: results.as_ref().map_or(0, |it| it.figures.ops),
         reason: results.as_ref().and_then(Results::reason),

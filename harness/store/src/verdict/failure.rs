@@ -49,7 +49,7 @@ impl Failure {
     /// One failure for each violation of a run.
     pub fn all(results: &Results) -> Vec<Failure> {
         let properties = results.properties.iter();
-        let violated = properties.filter(|it| it.verdict == Verdict::Invalid);
+        let violated = properties.filter(|it| it.verdict == Verdict::Invalid && !it.is_symptom);
         violated.flat_map(Failure::of_property).collect()
     }
 

@@ -109,7 +109,7 @@ impl Trigger {
     }
 }
 
-/// The time from the start of a fault until the end of the longest wait for an answer during it. Zero without such a wait,
+/// The time from the start of a fault until the end of the longest outage that it may have caused. Zero without one,
 /// and None if it never ended.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Resumed {
@@ -185,6 +185,9 @@ pub struct Leadership {
     pub after: Vec<String>,
     /// True if another node has taken its place.
     pub moved: bool,
+    /// For how long both it and that node claimed to lead, if that is known and not brief.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub contested_ns: Option<u64>,
 }
 
 /// An injected fault with all random choices resolved.

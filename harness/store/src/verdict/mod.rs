@@ -44,7 +44,7 @@ pub use goals::{Coverage, GoalKind};
 pub use property::{Property, PropertyKind, Violation};
 pub use raft_rules::RaftRule;
 pub use server_error::ServerError;
-pub use stalls::{Stall, StallDoubt};
+pub use stalls::{OperationKind, OutageRecord, Promiser, Stall, StallDoubt, StallPromise};
 pub use words::occasion;
 
 /// The kind of fault that an operator's command is recorded as.
@@ -100,10 +100,10 @@ pub const REPLICAS: &str = "replicas";
 /// The name of the property that the nodes maintain Raft's invariants.
 pub const INVARIANTS: &str = "invariants";
 
-/// The name of the property that writes succeed as the playbook promises.
+/// The name of the property that writes succeed as the playbook or the system file promises.
 pub const AVAILABILITY: &str = "availability";
 
-/// The name of the property that tells of a stall which the playbook does not forbid.
+/// The name of the property that tells of a long stall which no promise covers.
 pub const PROGRESS: &str = "progress";
 
 /// The name of the property that no assertion of a daemon, a client or a command fails.
@@ -166,8 +166,15 @@ pub struct Figures {
     /// The times from request to answer of the same operations, as reports show them.
     pub response_time: BTreeMap<String, Latency>,
     pub gauges: GaugeSeries,
+    /// The length of the longest outage. Every report shows this one. Zero if none has lasted for 100 ms.
     pub longest_outage_ms: f64,
-    /// The longest time in which clients waited for a write, and none succeeded. None if the run did not store it.
+    /// That outage. None if there was none, or the run did not store it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub longest_outage: Option<OutageRecord>,
+    /// The longest time in which no client asked anything, if that is more than a second. Nothing is known about it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub longest_unasked_ms: Option<f64>,
+    /// The longest outage of writes. None if the run did not store it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub longest_write_outage_ms: Option<f64>,
     /// The same for reads.
@@ -190,7 +197,7 @@ pub struct Headline {
     pub throughput: f64,
     /// Of `ok` operations, from request to answer.
     pub p99_ms: f64,
-    /// The longest time without an answer while operations were pending.
+    /// The same as `longest_outage_ms`, except in runs of earlier releases. Reports do not show it.
     pub outage_ms: f64,
 }
 
@@ -311,15 +318,11 @@ impl Results {
         self.decided()
     }
 
-    /// The property of a long stall that the playbook does not forbid. The run can be valid, but is not shown as green.
+    /// The property of a long stall that no promise covers.
     pub fn stall(&self) -> Option<&Property> {
         self.properties
             .iter()
             .find(|it| it.kind == PropertyKind::Progress)
-    }
-
-    pub fn is_valid_but_stalled(&self) -> bool {
-        self.verdict == Verdict::Valid && self.stall().is_some()
     }
 
     /// The gaps that no property tells of.

@@ -15,6 +15,7 @@ use super::{
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(remote = "Self")]
 #[schemars(rename = "Property")]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub struct Property {
     #[serde(default)]
     pub kind: PropertyKind,
@@ -36,6 +37,9 @@ pub struct Property {
     /// True if it is valid because the playbook allows what was found.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_waived: bool,
+    /// True if another property has the cause of its violation, so that it is no finding of its own.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_symptom: bool,
     /// True if a release up to 0.3 has checked its history. Its proof need not be the earliest.
     #[serde(skip)]
     pub is_of_earlier_release: bool,
@@ -64,9 +68,9 @@ pub enum PropertyKind {
     Replicas,
     /// The nodes maintain Raft's invariants.
     Invariants,
-    /// Writes succeed as the playbook promises.
+    /// Writes succeed as the playbook or the system file promises.
     Availability,
-    /// The cluster has stalled, which the playbook does not forbid.
+    /// The cluster has stalled, and no promise covers that.
     Progress,
     /// No assertion of a daemon, a client or a command fails.
     Assertions,
@@ -122,6 +126,7 @@ impl Property {
             level: None,
             is_due_to_load: false,
             is_waived: false,
+            is_symptom: false,
             is_of_earlier_release: false,
             evidence: Vec::new(),
             gaps: Vec::new(),

@@ -153,7 +153,15 @@ impl fmt::Display for Leadership {
                 f,
                 "the leadership moved from {before} to {}",
                 after.join(" ")
-            )
+            )?;
+            match self.contested_ns {
+                Some(ns) => write!(
+                    f,
+                    ", but {before} also claimed to lead for {:.1} s",
+                    ns as f64 / 1e9
+                ),
+                None => Ok(()),
+            }
         } else if after.is_empty() {
             f.write_str("the leadership did not move: no node reported a leader at the end")
         } else {

@@ -139,6 +139,7 @@ impl Fields {
             groups.push(Group {
                 name,
                 leader: system.find_node(leader).map(|it| it.name.clone()),
+                rivals: Vec::new(),
                 nodes,
                 quorum: quorum.transpose().map_err(|why| ("quorum", why))?,
                 electors: electors.map_err(|why| ("electors", why))?,

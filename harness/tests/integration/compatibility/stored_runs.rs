@@ -169,6 +169,17 @@ fn runs_with_a_crash_a_stall_a_gap_and_groups_keep_their_facts() {
 }
 
 #[test]
+fn a_recheck_holds_a_stall_that_has_passed_against_the_promise_of_its_system() {
+    let folder = fixtures::folder(&format!("{SIXTH}/eventful"));
+    let run = fixtures::run(&folder, "stall");
+    let stored = folder.ordeal(&format!("report {run}")).exits(0).stdout;
+    assert_contains(&stored, &["VALID  But no write succeeded"]);
+
+    let again = folder.ordeal(&format!("recheck {run}")).exits(1).stdout;
+    assert_contains(&again, &["the system file promises at most 10s"]);
+}
+
+#[test]
 fn a_mapping_gives_the_verdict_that_it_gave() {
     let folder = fixtures::folder(&format!("{FIFTH}/mapping"));
     let stored = read_json(&folder.join("report.json"));

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use ordeal_checker::Verdict;
-use ordeal_store::verdict::{CommandRecord, Coverage, GaugeSummary, Property, Results};
+use ordeal_store::verdict::{CommandRecord, Coverage, Figures, GaugeSummary, Property, Results};
 use serde::Serialize;
 
 use super::circumstances::Circumstances;
@@ -96,11 +96,10 @@ impl Summary {
         let (results, timeline) = (report.results(), &report.timeline);
         let faults = &report.cluster.faults;
         let violated = results.first(Verdict::Invalid);
-        let mut figures = figures(timeline);
+        let mut figures = figures(timeline, &results.figures);
         if !results.commands.is_empty() && timeline.total().total() == 0 {
             figures.retain(|figure| figure.name == "Duration");
         }
-        figures.extend(outage_figure(results));
         let reported = reported::figures(results).into_iter();
         figures.extend(reported.map(|(name, value, note)| Figure { name, value, note }));
         figures.push(fault_figure(faults));
@@ -165,9 +164,13 @@ fn banner(results: &Results, timeline: &Timeline, faults: &[FaultView]) -> Banne
     if results.verdict != Verdict::Valid {
         return Banner::new("Unknown", Verdict::Unknown, "No property was checked.");
     }
+    // Only a run of an earlier release can be valid with such a stall.
     if let Some(stall) = results.stall() {
-        let reason = format!("No property was violated, but {}.", stall.reason);
-        return Banner::new("Valid, but stalled", Verdict::Unknown, reason);
+        let reason = format!(
+            "But {}. `ordeal recheck` judges that by the present rules.",
+            stall.reason
+        );
+        return Banner::new("Valid", Verdict::Valid, reason);
     }
     let runs: u64 = results.commands.iter().map(CommandRecord::total).sum();
     let work = match timeline.total().total() {
@@ -217,10 +220,6 @@ fn properties(results: &Results) -> Part {
         ),
         _ if invalid > 0 => (Verdict::Invalid, format!("{invalid} of {all} violated")),
         _ if unknown > 0 => (Verdict::Unknown, format!("{unknown} of {all} undecided")),
-        _ if results.stall().is_some() => (
-            Verdict::Unknown,
-            format!("{} held, but writes stalled", many(all - 1, "property")),
-        ),
         _ => (Verdict::Valid, format!("{} held", many(all, "property"))),
     };
     part("Properties", "properties", verdict, status)
@@ -261,7 +260,7 @@ fn harness(results: &Results) -> Part {
     part("Harness", "harness", verdict, status)
 }
 
-fn figures(timeline: &Timeline) -> Vec<Figure> {
+fn figures(timeline: &Timeline, stored: &Figures) -> Vec<Figure> {
     let total = timeline.total();
     let latency = timeline.all.latency();
     let figure = |name, value: String, note: String| Figure { name, value, note };
@@ -269,14 +268,7 @@ fn figures(timeline: &Timeline) -> Vec<Figure> {
     let conditions_false = timeline.conditions_false();
     // Rounded down, so that 100% means all.
     let answered = (1_000 * (total.ok + conditions_false) / total.total().max(1)) as f64 / 10.0;
-    let rate = timeline.headline().throughput;
-    let (outage_ns, since) = match timeline.outage_ns {
-        Some((start, end)) => (
-            end - start,
-            format!("between two answers, from {}", moment_ns(start)),
-        ),
-        None => (0, String::new()),
-    };
+    let rate = timeline.throughput();
     let mut problems = format!("{} fail, {} info", count(total.fail), count(total.info));
     let errors = timeline
         .errors
@@ -306,30 +298,52 @@ fn figures(timeline: &Timeline) -> Vec<Figure> {
             format!("p99 {}; from request to answer", quantile(0.99)),
         ),
         figure("Latency max", quantile(1.0), "of ok operations".into()),
-        figure("Longest outage", duration_ns(outage_ns), since),
+        outage_figure(stored),
         figure("Duration", duration_ns(timeline.end_ns), String::new()),
     ]
 }
 
-/// Reads can go on while no write succeeds.
-fn outage_figure(results: &Results) -> Option<Figure> {
-    let figures = &results.figures;
-    let (writes_ms, reads_ms) = figures
-        .longest_write_outage_ms
-        .zip(figures.longest_read_outage_ms)?;
+fn outage_figure(stored: &Figures) -> Figure {
     let time = |ms: f64| duration_ns((ms * 1e6) as u64);
-    (writes_ms > 0.0 || reads_ms > 0.0).then(|| Figure {
-        name: "Without writes",
-        value: time(writes_ms),
-        note: if reads_ms > 0.0 {
-            format!(
-                "at most, while clients tried; without reads {}",
-                time(reads_ms)
-            )
+    let mut notes = Vec::new();
+
+    // Reads can go on while no write succeeds.
+    if let Some(outage) = stored.longest_outage {
+        let (own, other, other_ms) = if outage.is_of_writes() {
+            ("writes", "reads", stored.longest_read_outage_ms)
         } else {
-            "at most, while clients tried; reads went on".into()
-        },
-    })
+            ("reads", "writes", stored.longest_write_outage_ms)
+        };
+        notes.push(format!("of {own}, from {}", moment_ns(outage.from_ns)));
+        notes.extend(
+            other_ms
+                .filter(|ms| *ms > 0.0)
+                .map(|ms| format!("of {other} {}", time(ms))),
+        );
+    }
+
+    // A longer outage may be hidden in the time in which nobody asked.
+    let unasked_ms = stored
+        .longest_unasked_ms
+        .filter(|ms| *ms > stored.longest_outage_ms);
+    let value = match unasked_ms {
+        Some(ms) => {
+            if stored.longest_outage.is_some() {
+                notes[0] = format!("at least {} {}", time(stored.longest_outage_ms), notes[0]);
+            }
+            notes.insert(0, format!("no client asked for {}", time(ms)));
+            "unknown".into()
+        }
+        // A run that has not ended has stored no figures.
+        None if stored.ops == 0 => "unknown".into(),
+        None if stored.longest_outage_ms == 0.0 => "none".into(),
+        None => time(stored.longest_outage_ms),
+    };
+    Figure {
+        name: "Longest outage",
+        value,
+        note: notes.join("; "),
+    }
 }
 
 fn contention_figure(results: &Results) -> Option<Figure> {

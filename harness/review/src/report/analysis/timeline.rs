@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result};
 use ordeal_checker::history::{self, Process, ReadOptions, Type, segments};
-use ordeal_store::verdict::{Headline, Outcomes};
+use ordeal_store::verdict::{Figures, Headline, Outcomes};
 
 use super::excerpt::{Excerpt, Moments};
 use super::faults::FaultLog;
@@ -18,8 +18,6 @@ const BUCKETS_MIN: usize = 24;
 const BUCKET_NS_MIN: u64 = 50_000_000;
 /// With fewer operations in a bucket, a chart shows only noise.
 const OPERATIONS_PER_BUCKET_MIN: u64 = 20;
-/// Clients that do nothing for this long are idle: that is not an outage.
-const IDLE_NS: u64 = 500_000_000;
 const ERRORS_MAX: usize = 1_000;
 /// Further nodes or functions share one series.
 const SERIES_MAX: usize = 16;
@@ -40,15 +38,11 @@ pub(crate) struct Timeline {
     pub faults: FaultLog,
     pub(crate) first_error_ns: Option<u64>,
     pub end_ns: u64,
-    /// The longest time without an answer while operations were pending.
-    pub(crate) outage_ns: Option<(u64, u64)>,
     /// When the clients stopped and only the final reads were left.
     pub(crate) worked_ns: u64,
     /// Lines that could not be parsed. If the harness was killed, the last line is incomplete.
     pub unreadable: u64,
     pending: HashMap<Process, Operation>,
-    last_ok_ns: Option<u64>,
-    last_client_ns: u64,
 }
 
 impl Timeline {
@@ -64,17 +58,22 @@ impl Timeline {
         filled.with_context(|| format!("cannot read {}", path.display()))
     }
 
+    /// Answered operations per second, without the final reads.
+    pub(crate) fn throughput(&self) -> f64 {
+        match self.worked_ns.min(self.end_ns) {
+            0 => 0.0,
+            worked_ns => self.ok_between(0, worked_ns) * 1e9 / worked_ns as f64,
+        }
+    }
+
     /// The figures that a report begins with, and that lists of runs repeat.
-    pub(crate) fn headline(&self) -> Headline {
-        let worked_ns = self.worked_ns.min(self.end_ns);
-        let outage_ns = self.outage_ns.map_or(0, |(start, end)| end - start);
+    pub(crate) fn headline(&self, figures: &Figures) -> Headline {
         Headline {
-            throughput: match worked_ns {
-                0 => 0.0,
-                _ => self.ok_between(0, worked_ns) * 1e9 / worked_ns as f64,
-            },
+            throughput: self.throughput(),
             p99_ms: self.all.quantiles().map_or(0.0, |it| it.p99_ms),
-            outage_ms: outage_ns as f64 / 1e6,
+            outage_ms: figures
+                .headline
+                .map_or(figures.longest_outage_ms, |stored| stored.outage_ms),
         }
     }
 
@@ -89,12 +88,9 @@ impl Timeline {
             faults: FaultLog::default(),
             first_error_ns: None,
             end_ns: 0,
-            outage_ns: None,
             worked_ns: worked_ns.unwrap_or(u64::MAX),
             unreadable: 0,
             pending: HashMap::new(),
-            last_ok_ns: None,
-            last_client_ns: 0,
         }
     }
 
@@ -131,8 +127,6 @@ impl Timeline {
         for operation in std::mem::take(&mut self.pending).values() {
             self.add(operation);
         }
-        // An outage can last until the end.
-        self.note_ok(self.last_client_ns);
         let buckets_wanted = (self.total().total() / OPERATIONS_PER_BUCKET_MIN) as usize;
         while self.all.buckets.len() > buckets_wanted.max(BUCKETS_MIN) {
             self.merge_buckets();
@@ -149,16 +143,7 @@ impl Timeline {
             self.faults.add(line);
             return;
         }
-        let idle_since_ns = std::mem::replace(&mut self.last_client_ns, line.time);
         if line.type_ == Type::Invoke {
-            // The clients were idle, not waiting. A pause after a failure does not end an outage.
-            if self.pending.is_empty()
-                && self.last_ok_ns == Some(idle_since_ns)
-                && line.time.saturating_sub(idle_since_ns) > IDLE_NS
-            {
-                self.last_ok_ns = Some(line.time);
-            }
-            self.last_ok_ns.get_or_insert(line.time);
             self.pending.insert(line.process, Operation::invoke(line));
         } else {
             let invoked = self.pending.remove(&line.process);
@@ -184,7 +169,6 @@ impl Timeline {
         }
         let end_ns = operation.end_ns.unwrap_or(self.end_ns);
         let weight = if operation.is_answered() {
-            self.note_ok(end_ns);
             1
         } else if self.first_error_ns.is_none() {
             self.first_error_ns = operation.end_ns;
@@ -194,15 +178,6 @@ impl Timeline {
         };
         self.operations
             .offer([operation.start_ns, end_ns], weight, operation);
-    }
-
-    fn note_ok(&mut self, time_ns: u64) {
-        let time_ns = time_ns.min(self.worked_ns);
-        let before = self.last_ok_ns.replace(time_ns).unwrap_or(time_ns);
-        let longest = self.outage_ns.map_or(0, |(start, end)| end - start);
-        if time_ns.saturating_sub(before) > longest {
-            self.outage_ns = Some((before, time_ns));
-        }
     }
 
     fn merge_buckets(&mut self) {
@@ -279,7 +254,6 @@ mod tests {
             "never answered"
         );
         assert_eq!(timeline.errors["not \"leader\""].fail, 1);
-        assert_eq!(timeline.outage_ns, Some((0, 900_000_000)));
         let first = timeline.all.columns(timeline.bucket_ns).p50[0];
         assert!(first.is_some_and(|seconds| (0.9..0.91).contains(&seconds)));
     }
@@ -308,25 +282,6 @@ mod tests {
             let _ = writeln!(text, "{}\n{}", line(start, "invoke"), line(end, outcome));
         }
         text
-    }
-
-    #[test]
-    fn idle_clients_are_not_an_outage() {
-        let text = history(&[(0, 1, "ok"), (2, 9, "ok"), (SECOND, SECOND + 1, "ok")]);
-        assert_eq!(read(&text).outage_ns, Some((1, 9)));
-    }
-
-    #[test]
-    fn an_outage_goes_on_while_clients_pause_after_failures() {
-        let text = history(&[(0, 1, "fail"), (SECOND, SECOND + 1, "ok")]);
-        assert_eq!(read(&text).outage_ns, Some((0, SECOND + 1)));
-    }
-
-    #[test]
-    fn waiting_for_the_final_reads_is_not_an_outage() {
-        let text = history(&[(0, 1, "ok"), (2, 90, "ok")]);
-        let timeline = Timeline::new(Some(5), &Moments::default()).fill(text.as_bytes());
-        assert_eq!(timeline.unwrap().outage_ns, Some((1, 5)));
     }
 
     #[test]

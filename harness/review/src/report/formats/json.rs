@@ -188,7 +188,7 @@ impl Report {
             functions: Operations::by_name(&timeline.functions),
             nodes: Operations::by_name(&timeline.nodes),
             duration_ns: timeline.end_ns,
-            longest_outage_ns: timeline.outage_ns.map_or(0, |(start, end)| end - start),
+            longest_outage_ns: (results.figures.longest_outage_ms * 1e6).round() as u64,
         }
     }
 }

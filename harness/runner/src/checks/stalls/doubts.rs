@@ -8,7 +8,7 @@ use ordeal_store::verdict::{Stall, StallDoubt};
 use super::Facts;
 use super::model::ClusterModel;
 use super::search::{self, Quorum};
-use crate::tally::silences::Silence;
+use crate::tally::timeline::Silence;
 
 /// Failures that are further apart belong to different outages.
 const PAUSE_NS_MAX: u64 = 1_000_000_000;
@@ -31,25 +31,36 @@ pub(super) fn first(facts: &Facts<'_>, model: &ClusterModel, limit_ns: u64) -> O
             ..facts.stall(silence, period, &Vec::from_iter(nodes))
         })
     };
-    let silences = facts.silences;
-    let mut of_cluster = silences.cluster.writes.all();
+    let timeline = facts.timeline;
     let of_groups = || {
-        silences.groups.iter().find_map(|(number, scope)| {
-            let name = facts.groups.name(*number);
-            let (own, group) = ([of_group(name)], Some(name.to_owned()));
-            let mut all = scope.writes.all();
-            let found = all.find_map(|it| outage(it, &own, StallDoubt::NotAsked))?;
-            Some(Stall { group, ..found })
+        timeline.groups().find_map(|number| {
+            let name = facts.groups.name(number);
+            let own = [of_group(name)];
+            let silences = timeline.silences(Some(number), limit_ns);
+            let found = silences
+                .iter()
+                .find_map(|it| outage(it, &own, StallDoubt::NotAsked))?;
+            Some(Stall {
+                group: Some(name.to_owned()),
+                ..found
+            })
         })
     };
     let of_keys = || {
-        silences.of_keys().into_iter().find_map(|(key, silence)| {
-            let found = outage(silence, &every, StallDoubt::GroupOfKey)?;
-            let key = Some(key.to_owned());
-            Some(Stall { key, ..found })
-        })
+        timeline
+            .silences_of_keys()
+            .into_iter()
+            .find_map(|(key, silence)| {
+                let found = outage(&silence, &every, StallDoubt::GroupOfKey)?;
+                Some(Stall {
+                    key: Some(key),
+                    ..found
+                })
+            })
     };
-    of_cluster
+    timeline
+        .silences(None, limit_ns)
+        .iter()
         .find_map(|it| outage(it, &every, StallDoubt::NotAsked))
         .or_else(of_groups)
         .or_else(of_keys)
@@ -65,17 +76,7 @@ fn longest(
     if silence.length_ns() <= limit_ns || models.is_empty() {
         return None;
     }
-    let mut periods: Vec<Range<u64>> = silence.asked.values().flatten().cloned().collect();
-    periods.sort_by_key(|it| it.start);
-    periods.dedup_by(|next, last| {
-        let continues = next.start <= last.end + PAUSE_NS_MAX;
-        if continues {
-            last.end = last.end.max(next.end);
-        }
-        continues
-    });
-    let mut as_if_asked = silence.clone();
-    as_if_asked.asked = (0..node_count).map(|it| (it, periods.clone())).collect();
+    let mut as_if_asked = silence.as_if_all_were_asked(node_count, PAUSE_NS_MAX);
     let mut nodes = BTreeSet::new();
     for model in models {
         let (period, connected) = search::longest(model, &as_if_asked, Quorum::Majority)?;

@@ -4,38 +4,42 @@
 //! these nodes, and none of the group's writes succeeded.
 //! A single key stalls if its writes fail while nothing is in the way of any node.
 //! Time in which Ordeal could not reach the hosts, or it or the nodes waited for a processor, does not count.
+//!
+//! The timeline of service has the times without writes, and the [`model`] says who could serve when. [`search`] finds what
+//! both have in common, [`rules`] says how long that may last, and [`verdict`] what follows.
 
 mod doubts;
 mod model;
+mod rules;
 mod search;
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
+mod verdict;
 
-use std::cmp::Reverse;
 use std::ops::Range;
 use std::time::Duration;
 
 use ordeal_checker::Verdict;
-use ordeal_control::names;
 use ordeal_playbook::{Availability, While};
 use ordeal_store::record::Membership;
 use ordeal_store::verdict::{
-    AVAILABILITY, DaemonExit, FaultRecord, Incident, NodeEvidence, PROGRESS, Property,
-    PropertyKind, Stall, StallDoubt, Violation,
+    Behaviour, DaemonExit, Excuse, FaultRecord, Promiser, PropertyKind, Results, Stall, StallDoubt,
 };
 use ordeal_system::{Layout, System};
 
 use crate::monitors::contact::{Contact, Contacts};
-use crate::tally::silences::{Scope, Silence, Silences};
-use crate::tally::{Access, Counts, KeyGroups};
-use model::{ClusterModel, Obstacle, overlap};
+use crate::tally::timeline::Silence;
+use crate::tally::{Counts, KeyGroups, Timeline};
+use model::{ClusterModel, overlap};
+use rules::{Condition, Rule};
 use search::Quorum;
-
-/// Without a promise, a stall of this length is reported. Elections usually take a few seconds.
-const LONG: Duration = Duration::from_secs(10);
+pub use verdict::Logs;
+pub(crate) use verdict::properties;
 
 const STALLS_MAX: usize = 20;
-const ERRORS_NAMED: usize = 3;
+
+/// Between faults, any node will do. Clients may need this long to turn from one to the next.
+const TURNING_NS_MAX: u64 = 5_000_000_000;
 
 /// What a run has seen.
 pub(crate) struct Facts<'a> {
@@ -46,95 +50,226 @@ pub(crate) struct Facts<'a> {
     pub(crate) layouts: &'a [(u64, Layout)],
     pub(crate) groups: &'a KeyGroups,
     pub(crate) contacts: &'a Contacts,
-    pub(crate) silences: &'a Silences,
+    pub(crate) timeline: &'a Timeline,
 }
 
-/// The stalls that are longer than the playbook or the system file allows, or else long. The earliest comes first.
+/// The stalls that are longer than a rule allows. The earliest comes first.
 pub(crate) fn find(facts: &Facts<'_>, promise: Option<&Availability>) -> Vec<Stall> {
-    let Facts {
-        system, silences, ..
-    } = facts;
-    let mut model = ClusterModel::new(system, facts.faults, facts.exits, facts.members);
-    let blind = blind_periods(facts.contacts, facts.faults).into_iter();
-    model
-        .obstacles
-        .extend(blind.map(|it| (it, Obstacle::Unknown)));
-    let promises = &system.definition.promises;
-    let usual = promises.available_within.map_or(LONG, |it| it.0);
-    let limit_ns = |is_always_promised: bool| {
-        let stated = promise.filter(|it| is_always_promised || it.during.is_some());
-        stated.map_or(usual, |it| it.within.0).as_nanos() as u64
-    };
-    let stall_in = |within: &ClusterModel, silence: &Silence, quorum, limit_ns| {
-        let longest =
-            (silence.length_ns() > limit_ns).then(|| search::longest(within, silence, quorum));
-        let (period, nodes) = longest
-            .flatten()
-            .filter(|(it, _)| it.end - it.start > limit_ns)?;
-        Some(Stall {
-            is_undisturbed: model.whole(&period).is_some(),
-            ..facts.stall(silence, period, &Vec::from_iter(nodes))
-        })
-    };
-    let during = promise.and_then(|it| it.during);
-    let fails_over = during.map_or(promises.fails_over != Some(false), |it| {
-        it == While::Majority
-    });
-    let quorum = |has_majority| {
-        if has_majority {
-            Quorum::Majority
-        } else {
-            Quorum::All
-        }
-    };
-    let of_cluster = quorum(fails_over && !system.definition.is_sharded());
-    let of_cluster = silences
-        .cluster
-        .writes
-        .all()
-        .filter_map(|it| stall_in(&model, it, of_cluster, limit_ns(false)));
-    let mut stalls: Vec<Stall> = of_cluster.collect();
-    // One group or key stands for the others that stall at the same time.
-    let is_new = |stalls: &[Stall], found: &Stall| {
-        let period = found.from_ns..found.until_ns;
-        !stalls
-            .iter()
-            .any(|it| overlap(&(it.from_ns..it.until_ns), &period))
-    };
-    for (number, scope) in &silences.groups {
-        let name = facts.groups.name(*number);
-        let own = model.of_group(system, name, facts.layouts);
-        for silence in scope.writes.all() {
-            let undisturbed = stall_in(&model, silence, Quorum::All, limit_ns(true));
-            let longest = stall_in(&own, silence, quorum(fails_over), limit_ns(false));
-            // The older form of a promise covers only the first of these.
-            let found = match promise {
-                Some(promise) if promise.during.is_none() => undisturbed.or(longest),
-                _ => longest,
-            };
-            let group = Some(name.to_owned());
-            let found = found.filter(|it| is_new(&stalls, it));
-            stalls.extend(found.map(|it| Stall { group, ..it }));
-        }
-    }
-    for (key, silence) in silences.of_keys() {
-        let Some(found) = stall_in(&model, silence, Quorum::All, limit_ns(true)) else {
-            continue;
+    let blind = blind_periods(facts.contacts, facts.faults);
+    let model = ClusterModel::new(facts.system, facts.faults, facts.exits, facts.members)
+        .unknown_in(&blind);
+
+    let mut found = Vec::new();
+    for rule in rules::of_run(facts.system, promise, facts.faults) {
+        let finder = Finder {
+            facts,
+            model: &model,
+            blind: &blind,
+            rule,
         };
-        // If all writes have failed meanwhile, the key is not the cause.
-        let period = found.from_ns..found.until_ns;
-        let covers = |it: &Silence| 2 * shared_ns(&it.period, &period) > period.end - period.start;
-        if is_new(&stalls, &found) && !silences.cluster.writes.all().any(covers) {
-            let key = Some(key.to_owned());
-            stalls.push(Stall { key, ..found });
+        found.extend(finder.stalls());
+    }
+
+    // One stall stands for the others at the same time. If one of them breaks a promise, it is that one.
+    found.sort_by_key(|stall| stall.broken_promise().is_none());
+    let mut stalls: Vec<Stall> = Vec::new();
+    for stall in found {
+        if stalls.len() < STALLS_MAX
+            && !stalls
+                .iter()
+                .any(|it| overlap(&it.period(), &stall.period()))
+        {
+            stalls.push(stall);
         }
     }
-    stalls.sort_by_key(|it| it.from_ns);
-    stalls.truncate(STALLS_MAX);
-    if stalls.is_empty() && during == Some(While::Majority) {
-        stalls.extend(doubts::first(facts, &model, limit_ns(false)));
-    }
+    stalls.sort_by_key(|stall| stall.from_ns);
     stalls
+}
+
+/// True if an earlier release has noted a stall in these results, and let it pass.
+pub fn has_unjudged_stall(results: &Results) -> bool {
+    results
+        .stall()
+        .is_some_and(|property| property.verdict == Verdict::Valid)
+}
+
+/// Judges such a stall by the promise of the run's system file. No promise of the playbook has covered it.
+pub fn judge_again(results: &mut Results, system: &System, logs: Logs<'_>) {
+    let promise = rules::of_system(system, &results.faults).promise();
+    for stall in &mut results.figures.stalls {
+        stall.promise = promise;
+    }
+
+    let judged = properties(
+        &results.figures.stalls,
+        None,
+        &Counts::default(),
+        None,
+        logs,
+    );
+    results.properties.retain(|stored| {
+        let is_replaced =
+            stored.verdict == Verdict::Valid && judged.iter().any(|it| it.kind == stored.kind);
+        stored.kind != PropertyKind::Progress && !is_replaced
+    });
+    for property in judged {
+        if results
+            .properties
+            .iter()
+            .all(|stored| stored.kind != property.kind)
+        {
+            results.properties.push(property);
+        }
+    }
+}
+
+/// Finds the stalls under one rule.
+struct Finder<'a> {
+    facts: &'a Facts<'a>,
+    model: &'a ClusterModel,
+    /// The periods that count under no rule.
+    blind: &'a [Range<u64>],
+    rule: Rule<'a>,
+}
+
+impl Finder<'_> {
+    /// Those of the cluster come first, then those of groups, then those of keys.
+    fn stalls(&self) -> Vec<Stall> {
+        let Rule {
+            limit_ns,
+            condition,
+            promiser,
+        } = self.rule;
+        let mut stalls = self.of_cluster();
+        stalls.extend(self.of_groups());
+        stalls.extend(self.of_keys());
+
+        // A playbook with this promise is a test of it, and must not pass if its clients could not tell.
+        let is_tested =
+            promiser == Some(Promiser::Playbook) && condition == Condition::While(While::Majority);
+        if stalls.is_empty() && is_tested {
+            stalls.extend(doubts::first(self.facts, self.model, limit_ns));
+        }
+
+        for stall in &mut stalls {
+            stall.promise = self.rule.promise();
+        }
+        stalls
+    }
+
+    fn of_cluster(&self) -> Vec<Stall> {
+        let silences = self.facts.timeline.silences(None, self.rule.limit_ns);
+        // The majority of a sharded cluster means nothing.
+        let is_sharded = self.facts.system.definition.is_sharded();
+        let stall_in = |silence| match self.rule.condition {
+            Condition::BetweenFaults { despite } => self.between_faults(silence, despite),
+            Condition::While(While::Majority) if !is_sharded => {
+                self.stall_in(silence, self.model, Quorum::Majority)
+            }
+            Condition::While(_) => self.stall_in(silence, self.model, Quorum::All),
+        };
+        silences.iter().filter_map(stall_in).collect()
+    }
+
+    fn of_groups(&self) -> Vec<Stall> {
+        let Facts {
+            system,
+            layouts,
+            groups,
+            timeline,
+            ..
+        } = self.facts;
+        let mut stalls = Vec::new();
+        for number in timeline.groups() {
+            let name = groups.name(number);
+            for silence in timeline.silences(Some(number), self.rule.limit_ns) {
+                let own = self.model.of_group(system, name, layouts);
+                let stall = match self.rule.condition {
+                    Condition::BetweenFaults { .. } => {
+                        self.stall_in(&silence, self.model, Quorum::All)
+                    }
+                    Condition::While(While::Majority) => {
+                        self.stall_in(&silence, &own, Quorum::Majority)
+                    }
+                    Condition::While(While::All) => self.stall_in(&silence, &own, Quorum::All),
+                };
+                let group = Some(name.to_owned());
+                stalls.extend(stall.map(|stall| Stall { group, ..stall }));
+            }
+        }
+        stalls
+    }
+
+    fn of_keys(&self) -> Vec<Stall> {
+        let timeline = self.facts.timeline;
+        let mut stalls = Vec::new();
+        for (key, silence) in timeline.silences_of_keys() {
+            let Some(stall) = self.stall_in(&silence, self.model, Quorum::All) else {
+                continue;
+            };
+
+            // If all writes have failed for most of that time, the key is not the cause.
+            let half_ns = (stall.until_ns - stall.from_ns) / 2;
+            let of_cluster = timeline.silences(None, half_ns);
+            if !of_cluster
+                .iter()
+                .any(|it| shared_ns(&it.period, &stall.period()) > half_ns)
+            {
+                stalls.push(Stall {
+                    key: Some(key),
+                    ..stall
+                });
+            }
+        }
+        stalls
+    }
+
+    /// The longest part of a silence in which the nodes of a model could serve, if the rule does not allow it.
+    fn stall_in(&self, silence: &Silence, model: &ClusterModel, quorum: Quorum) -> Option<Stall> {
+        let (period, nodes) = search::longest(model, silence, quorum)?;
+        (period.end - period.start > self.rule.limit_ns).then(|| Stall {
+            is_undisturbed: self.model.whole(&period).is_some(),
+            ..self.facts.stall(silence, period, &Vec::from_iter(nodes))
+        })
+    }
+
+    /// The same for a promise that holds whenever no fault excuses an outage, whatever the state of the nodes.
+    fn between_faults(&self, silence: &Silence, despite: &[String]) -> Option<Stall> {
+        let node_count = self.facts.system.nodes.len();
+        let silence = silence.as_if_all_were_asked(node_count, TURNING_NS_MAX);
+        let stall_unless = |is_excuse: fn(&Excuse) -> bool| {
+            let faults = self
+                .facts
+                .faults
+                .iter()
+                .filter(|it| !despite.contains(&it.kind));
+            let excuses = faults.flat_map(|fault| &fault.excuses);
+            let periods: Vec<Range<u64>> = excuses
+                .filter(|excuse| {
+                    excuse.behaviours.contains(&Behaviour::Outage) && is_excuse(excuse)
+                })
+                .map(|excuse| excuse.from_ns..excuse.until_ns.unwrap_or(u64::MAX))
+                .collect();
+            let model = ClusterModel::undisturbed(node_count)
+                .unknown_in(self.blind)
+                .unknown_in(&periods);
+            self.stall_in(&silence, &model, Quorum::All)
+        };
+
+        let stall = stall_unless(|_| true).or_else(|| {
+            let stall = stall_unless(|excuse| excuse.is_certain)?;
+            Some(Stall {
+                doubt: Some(StallDoubt::Fault),
+                ..stall
+            })
+        })?;
+        // It is not known which nodes could serve.
+        Some(Stall {
+            nodes: Vec::new(),
+            processor_share: None,
+            ..stall
+        })
+    }
 }
 
 /// True if the cluster, or one of its groups, has taken no write in a period that ends now, and could take one now.
@@ -145,24 +280,31 @@ pub(crate) fn is_under_way(
     period: &Range<u64>,
 ) -> bool {
     let Counts {
-        silences, groups, ..
+        timeline, groups, ..
     } = counts;
-    let definition = &system.definition;
+
     // If even a timeout would have come by now, the clients have stopped asking.
-    let patience = definition.client.timeout.0 + Duration::from_secs(1);
+    let patience = system.definition.client.timeout.0 + Duration::from_secs(1);
     let asked_ns = period.end.saturating_sub(patience.as_nanos() as u64);
-    let is_silent = |scope: &Scope| scope.writes.is_silent_since(period.start, asked_ns);
-    let (now, all) = (
-        period.end..period.end + 1,
-        (0..system.nodes.len()).collect(),
-    );
+    let is_silent = |group| {
+        let written_ns = timeline.last_write_ns(group);
+        let ended_ns = timeline
+            .current_silence(group)
+            .map_or(written_ns, |it| it.end);
+        written_ns < period.start && ended_ns > asked_ns
+    };
+
+    let now = period.end..period.end + 1;
+    let all = (0..system.nodes.len()).collect();
     let could_serve = |model: &ClusterModel| model.majority(&now, &all).is_some();
     let model = ClusterModel::new(system, faults, &counts.exits, &counts.members);
     let layouts = [(0, groups.layout.clone())];
-    let mut silent = silences.groups.iter().filter(|(_, it)| is_silent(it));
-    (is_silent(&silences.cluster) && !definition.is_sharded() && could_serve(&model))
-        || silent
-            .any(|(number, _)| could_serve(&model.of_group(system, groups.name(*number), &layouts)))
+    let of_group = |number| model.of_group(system, groups.name(number), &layouts);
+
+    (is_silent(None) && !system.definition.is_sharded() && could_serve(&model))
+        || timeline
+            .groups()
+            .any(|number| is_silent(Some(number)) && could_serve(&of_group(number)))
 }
 
 fn shared_ns(one: &Range<u64>, other: &Range<u64>) -> u64 {
@@ -221,159 +363,10 @@ impl Facts<'_> {
             group: None,
             is_undisturbed: false,
             doubt: None,
+            promise: None,
             has_ended: !silence.is_open,
             errors: silence.errors.clone(),
             processor_share: (measured_ns > 0).then(|| run_ms as f64 * 1e6 / measured_ns as f64),
         }
-    }
-}
-
-/// What a node has logged from a time on.
-pub(crate) type Logs<'a> = &'a dyn Fn(&str, u64) -> Vec<String>;
-
-/// True if a promise covers a stall. The older form covers the time without faults, in which groups and keys are judged.
-pub(crate) fn is_promised(stall: &Stall, promise: Option<&Availability>) -> bool {
-    let is_partial = stall.key.is_some() || stall.group.is_some();
-    promise.is_some_and(|it| it.during.is_some() || (is_partial && stall.is_undisturbed))
-}
-
-/// The property of a promise. `stalls` are those that it covers.
-pub(crate) fn judge(promise: &Availability, stalls: &[&Stall], logs: Logs<'_>) -> Property {
-    let is_proven = |it: &&&Stall| {
-        it.doubt.is_none() && u128::from(it.counted_ns()) > promise.within.0.as_nanos()
-    };
-    let Some(stall) = stalls.iter().find(is_proven) else {
-        let reason = stalls.first().map(|it| {
-            let doubt = match it.doubt {
-                None => "the machine was overloaded for much of that time",
-                Some(StallDoubt::NotAsked) => {
-                    "the clients did not keep asking each of these nodes; add clients or raise their `rate`"
-                }
-                Some(StallDoubt::GroupOfKey) => {
-                    "it is not known which nodes have that key; add or correct `groups.slot` in the system file"
-                }
-            };
-            format!("{}; but {doubt}", summary(it))
-        });
-        let mut property = Property::new(
-            AVAILABILITY,
-            if reason.is_some() {
-                Verdict::Unknown
-            } else {
-                Verdict::Valid
-            },
-            reason,
-        );
-        property.is_due_to_load = stalls.iter().any(|it| it.doubt.is_none());
-        return property;
-    };
-    let description = format!("{}; at most {} is promised", summary(stall), promise.within);
-    let violation = Violation {
-        name: "unavailable",
-        description: description.clone(),
-        nodes: Vec::new(),
-        time_ns: stall.from_ns + promise.within.0.as_nanos() as u64,
-    };
-    let mut property = Property::observed(AVAILABILITY, &[violation]);
-    property.explain_with(vec![evidence(stall, description, logs)]);
-    property.report.anomalies[0]
-        .explanation
-        .clone_from(&property.report.explanation);
-    property
-}
-
-/// Says why a promise holds although writes have stopped for longer than it allows.
-pub(crate) fn note_on_outage(promise: &Availability, silences: &Silences) -> Option<String> {
-    let seconds = silences.longest_ms(Access::Write) / 1e3;
-    (promise.during.is_some() && seconds > promise.within.0.as_secs_f64()).then(|| {
-        format!(
-            "writes stopped for {seconds:.1} s, which the promise does not cover: for at most {} of that time, enough nodes \
-             were asked and known to be connected",
-            promise.within
-        )
-    })
-}
-
-/// The property that tells of stalls which nothing forbids. It holds, and has an incident for the findings.
-pub(crate) fn report(stalls: &[&Stall], logs: Logs<'_>) -> Option<Property> {
-    let stall = stalls
-        .iter()
-        .find(|it| 2 * it.starved_ns < it.until_ns - it.from_ns)?;
-    let mut property = Property::new(PROGRESS, Verdict::Valid, Some(summary(stall)));
-    property.kind = PropertyKind::Progress;
-    let evidence = evidence(stall, summary(stall), logs);
-    let incident = Incident {
-        behaviour: match (&stall.key, &stall.group) {
-            (Some(_), _) => "takes no writes of a key although all nodes run".into(),
-            (None, Some(_)) => "takes no writes in a group although it could".into(),
-            (None, None) => "takes no writes although it could".into(),
-        },
-        error: None,
-        is_own_error: false,
-        former_errors: [].into(),
-        time_ns: Some(stall.from_ns.midpoint(stall.until_ns)),
-        explanation: evidence.steps(),
-        evidence: evidence.clone(),
-    };
-    Incident::note_undecided_in(vec![incident], &mut property.report);
-    property.explain_with(vec![evidence]);
-    let advice = "to make a stall invalid, add `expect: {available: {within: 10s, while: majority}}`; if the system \
-        does not fail over by design, add `promises: {fails_over: false}` to its file";
-    property.report.notes.push(advice.into());
-    Some(property)
-}
-
-fn summary(stall: &Stall) -> String {
-    let [from, until] = [stall.from_ns, stall.until_ns].map(|it| it as f64 / 1e9);
-    let scope = match (&stall.key, &stall.group) {
-        (Some(key), _) => format!(" of the key {key:?}"),
-        (None, Some(group)) => format!(" of the group {group}"),
-        (None, None) => String::new(),
-    };
-    let state = match &stall.nodes[..] {
-        [only] => format!("{only} was running"),
-        nodes => format!(
-            "{} were running and reached each other",
-            names::join(nodes, ", ")
-        ),
-    };
-    format!(
-        "no write{scope} succeeded for at least {:.1} s, from {from:.1} s to {until:.1} s, although {state}",
-        until - from
-    )
-}
-
-fn evidence(stall: &Stall, summary: String, logs: Logs<'_>) -> NodeEvidence {
-    const NODES_QUOTED: usize = 3;
-    const LINES_QUOTED: usize = 2;
-    let mut errors = Vec::from_iter(&stall.errors);
-    errors.sort_by_key(|(_, count)| Reverse(**count));
-    let errors = errors
-        .iter()
-        .take(ERRORS_NAMED)
-        .map(|(error, count)| format!("{error:?} ×{count}"));
-    let errors = errors.collect::<Vec<_>>().join(", ");
-    let mut sentences = vec![summary];
-    sentences.extend(
-        (!errors.is_empty())
-            .then(|| format!("until a write succeeded, the clients were told {errors}")),
-    );
-    sentences.extend(stall.processor_share.map(|share| {
-        format!("the busiest of these nodes used {:.0}% of a processor, and none had to wait for one", 100.0 * share)
-    }).filter(|_| stall.starved_ns == 0));
-    sentences.extend((stall.starved_ns > 0).then(|| {
-        format!(
-            "for {:.1} s of that time the machine was overloaded, which does not count",
-            stall.starved_ns as f64 / 1e9
-        )
-    }));
-    let quoted = stall.nodes.iter().take(NODES_QUOTED).flat_map(|node| {
-        let lines = logs(node, stall.from_ns).into_iter().take(LINES_QUOTED);
-        lines.map(move |line| format!("{node}: {line:.300}"))
-    });
-    NodeEvidence {
-        nodes: stall.nodes.clone(),
-        sentences,
-        log: quoted.collect(),
     }
 }

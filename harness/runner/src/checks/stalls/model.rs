@@ -167,6 +167,23 @@ impl ClusterModel {
         model
     }
 
+    /// A cluster in which nothing ever happens.
+    pub(super) fn undisturbed(node_count: usize) -> Self {
+        ClusterModel {
+            voters: vec![(0, (0..node_count).collect())],
+            ..ClusterModel::default()
+        }
+    }
+
+    /// The same cluster, with further periods in which it may be unable to serve.
+    pub(super) fn unknown_in(mut self, periods: &[Range<u64>]) -> Self {
+        let obstacles = periods
+            .iter()
+            .map(|period| (period.clone(), Obstacle::Unknown));
+        self.obstacles.extend(obstacles);
+        self
+    }
+
     /// The same cluster with the voters of one group, as its nodes have reported them.
     pub(super) fn of_group(&self, system: &System, name: &str, layouts: &[(u64, Layout)]) -> Self {
         let indexes = |names: &[String]| {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use super::model::ClusterModel;
-use crate::tally::silences::Silence;
+use crate::tally::timeline::Silence;
 
 /// What the cluster needs to serve.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,13 +1,20 @@
 use std::collections::BTreeSet;
 
-use ordeal_store::verdict::TurnOutcome;
+use ordeal_checker::Verdict;
+use ordeal_checker::history::{Process, Type};
+use ordeal_store::verdict::failure::Failure;
+use ordeal_store::verdict::{BY_HAND, Property, RECOVERY, Results, TurnOutcome, excuses};
+use ordeal_system::Outcome;
 use ordeal_yaml::source::Source;
 use ordeal_yaml::units::Span;
 use rand::RngExt;
 
+use super::model::Obstacle;
 use super::*;
 use crate::plan::Plan;
-use crate::tally::silences::tests::{SECOND, silences, silences_of};
+use crate::recorder::Line;
+use crate::tally::timeline::tests::{SECOND, timeline, timeline_of};
+use crate::tally::{Access, Measurement, Tally};
 
 /// A fault from 2 s to 16 s. A partition drops the packets of each pair's second node on the first.
 fn fault(text: &str, targets: &[&str], cuts: &[(&str, &str)]) -> FaultRecord {
@@ -31,21 +38,23 @@ fn promise(during: Option<While>) -> Availability {
     }
 }
 
-fn stalls_of(
-    clients: [&str; 3],
+/// The stalls of three nodes, whose system file has these `promises`.
+fn stalls_under(
+    promises: &str,
+    promise: Option<&Availability>,
+    timeline: &Timeline,
     faults: &[FaultRecord],
     contacts: &Contacts,
-    fails_over: bool,
 ) -> Vec<Stall> {
     let folder = tempfile::tempdir().unwrap();
-    // The playbook's promise takes precedence.
-    let system = "{extends: raft-node, name: mine, promises: {fails_over: false}}";
+    let system = format!("{{extends: raft-node, name: mine, promises: {{{promises}}}}}");
     std::fs::write(folder.path().join("mine.yaml"), system).unwrap();
     let source = Source {
         file: folder.path().join("x.yaml"),
         text: "{name: x, system: ./mine.yaml, nodes: 3, workloads: [{kind: register}]}".into(),
     };
     let plan = Plan::of(ordeal_playbook::parse(source).unwrap(), 1).unwrap();
+
     let facts = Facts {
         system: &plan.system,
         faults,
@@ -54,22 +63,191 @@ fn stalls_of(
         layouts: &[],
         groups: &KeyGroups::default(),
         contacts,
-        silences: &silences(&clients),
+        timeline,
     };
+    find(&facts, promise)
+}
+
+/// The stalls under a playbook's promise, which takes precedence over the system's.
+fn stalls_of(
+    clients: [&str; 3],
+    faults: &[FaultRecord],
+    contacts: &Contacts,
+    fails_over: bool,
+) -> Vec<Stall> {
     let during = if fails_over {
         While::Majority
     } else {
         While::All
     };
-    find(&facts, Some(&promise(Some(during))))
+    let promise = promise(Some(during));
+    stalls_under(
+        "fails_over: false",
+        Some(&promise),
+        &timeline(&clients),
+        faults,
+        contacts,
+    )
+}
+
+fn properties_of(stalls: &[Stall], recovery: Option<&Property>) -> Vec<Property> {
+    properties(stalls, None, &Counts::default(), recovery, &|_, _| {
+        Vec::new()
+    })
 }
 
 fn verdict_of(stalls: &[Stall]) -> Verdict {
-    let promise = promise(Some(While::Majority));
-    judge(&promise, &Vec::from_iter(stalls), &|_, _| Vec::new()).verdict
+    let all = properties_of(stalls, None).into_iter();
+    all.map(|it| it.verdict).fold(Verdict::Valid, Verdict::and)
+}
+
+/// The verdict on the writes of one client, under a promise of 3 s for the time between faults.
+pub(crate) fn verdict_between_faults(
+    seconds: &str,
+    faults: &[FaultRecord],
+    despite: &[&str],
+) -> Verdict {
+    let promise = Availability {
+        within: Span::seconds(3),
+        despite: despite.iter().map(ToString::to_string).collect(),
+        ..promise(None)
+    };
+    let timeline = timeline(&[seconds]);
+    verdict_of(&stalls_under(
+        "available_within: 1h",
+        Some(&promise),
+        &timeline,
+        faults,
+        &Vec::new(),
+    ))
 }
 
 const FAILING: &str = "++--------------++";
+
+#[test]
+fn a_stall_is_invalid_if_the_system_promises_less_and_unknown_without_a_promise() {
+    let kill = [fault("kill: one", &["n1"], &[])];
+    for (promises, expected) in [
+        ("available_within: 10s", Verdict::Invalid),
+        ("available_within: 20s", Verdict::Valid),
+        ("available_within: 10s, fails_over: false", Verdict::Valid),
+        ("available_within: 10s, except: [kill]", Verdict::Unknown),
+        ("available_within: null", Verdict::Unknown),
+        ("available_within: null, fails_over: false", Verdict::Valid),
+    ] {
+        let stalls = stalls_under(promises, None, &timeline(&[FAILING; 3]), &kill, &Vec::new());
+        assert_eq!(verdict_of(&stalls), expected, "{promises}");
+    }
+}
+
+#[test]
+fn one_stall_is_one_finding() {
+    let findings = |clients, promises, promise: Option<Availability>, recovery: Option<Verdict>| {
+        let stalls = stalls_under(
+            promises,
+            promise.as_ref(),
+            &timeline(&[clients; 3]),
+            &[],
+            &Vec::new(),
+        );
+        let recovery = recovery.map(|verdict| Property::new(RECOVERY, verdict, None));
+        let mut all = properties_of(&stalls, recovery.as_ref());
+        all.extend(recovery);
+
+        let results = Results::unfinished(false).with_properties(all);
+        let failures = Failure::all(&results)
+            .into_iter()
+            .chain(Failure::undecided(&results));
+        failures
+            .map(|it| it.property().to_owned())
+            .collect::<Vec<_>>()
+    };
+
+    let endless = "++----------------";
+    for promises in ["available_within: 10s", "available_within: null"] {
+        for during in [None, Some(While::Majority)] {
+            assert_eq!(
+                findings(FAILING, promises, Some(promise(during)), None),
+                ["availability"]
+            );
+            assert_eq!(
+                findings(
+                    endless,
+                    promises,
+                    Some(promise(during)),
+                    Some(Verdict::Invalid)
+                ),
+                [RECOVERY]
+            );
+        }
+        assert_eq!(
+            findings(endless, promises, None, Some(Verdict::Invalid)),
+            [RECOVERY]
+        );
+    }
+    assert_eq!(
+        findings(
+            endless,
+            "available_within: 10s",
+            None,
+            Some(Verdict::Unknown)
+        ),
+        ["availability"]
+    );
+    assert_eq!(
+        findings(FAILING, "available_within: null", None, None),
+        ["progress"]
+    );
+}
+
+#[test]
+fn between_faults_an_outage_needs_failures_that_no_fault_excuses() {
+    for (seconds, fault, expected) in [
+        ("+- - -+", "partition: one", Verdict::Invalid),
+        ("+--+--+", "partition: one", Verdict::Valid),
+        ("+-        -+", "partition: one", Verdict::Valid),
+        ("+-----+", "kill: one", Verdict::Valid),
+        ("+------+", "kill: one", Verdict::Invalid),
+        ("+------+", BY_HAND, Verdict::Unknown),
+    ] {
+        let mut faults = [FaultRecord::example(
+            fault,
+            &["n1"],
+            1..3,
+            TurnOutcome::Effective,
+        )];
+        excuses::settle(&mut faults, &[]);
+        let verdict = verdict_between_faults(seconds, &faults, &["partition"]);
+        assert_eq!(verdict, expected, "{seconds} {fault}");
+    }
+}
+
+#[test]
+fn a_promise_for_the_time_between_faults_needs_a_write_after_the_last_one() {
+    let verdict = |outcome| {
+        let tally = Tally::new(1, []);
+        tally.healed(SECOND);
+        let line = Line::of(
+            Process::Client(0),
+            Type::Ok,
+            "write",
+            &serde_json::Value::Null,
+        );
+        tally.count(
+            3 * SECOND,
+            line,
+            Measurement::example(Access::Write, outcome, 0, 2 * SECOND),
+        );
+        properties(&[], Some(&promise(None)), &tally.counts(), None, &|_, _| {
+            Vec::new()
+        })[0]
+            .verdict
+    };
+    assert_eq!(
+        [Outcome::Ok, Outcome::Info].map(verdict),
+        [Verdict::Valid, Verdict::Unknown]
+    );
+}
 
 #[test]
 fn writes_that_hang_prove_a_stall_even_if_a_later_one_is_answered_first() {
@@ -138,8 +316,15 @@ fn a_write_ends_an_outage_and_a_node_that_is_not_asked_leaves_it_unknown() {
 #[test]
 fn a_promise_that_holds_names_a_longer_outage_that_it_does_not_cover() {
     let promise = promise(Some(While::Majority));
-    assert_eq!(note_on_outage(&promise, &silences(&["++---++"; 3])), None);
-    assert!(note_on_outage(&promise, &silences(&[FAILING; 3])).is_some());
+    let notes = |clients| {
+        let mut counts = Counts::default();
+        counts.timeline = timeline(&[clients; 3]);
+        properties(&[], Some(&promise), &counts, None, &|_, _| Vec::new())[0]
+            .report
+            .notes
+            .len()
+    };
+    assert_eq!(["++---++", FAILING].map(notes), [0, 1]);
 }
 
 #[test]
@@ -147,7 +332,14 @@ fn one_key_can_stall_while_the_others_take_writes() {
     let clients = ["++bbbbbbbbbbbbbb++"; 3];
     let stalls = stalls_of(clients, &[], &Vec::new(), true);
     assert_eq!(stalls[0].key.as_deref(), Some("b"));
-    assert!(is_promised(&stalls[0], Some(&promise(None))));
+    let between_faults = stalls_under(
+        "available_within: 1h",
+        Some(&promise(None)),
+        &timeline(&clients),
+        &[],
+        &Vec::new(),
+    );
+    assert_eq!(verdict_of(&between_faults), Verdict::Invalid);
     // The key may be on that node alone.
     for (killed, expected) in [
         (&["n1"][..], Verdict::Unknown),
@@ -196,14 +388,14 @@ fn a_shard_stalls_only_while_its_own_nodes_and_most_electors_could_serve() {
             layouts: &[(0, layout.clone())],
             groups: &KeyGroups::named(&["1", "2"]),
             contacts: &Vec::new(),
-            silences: &silences_of(&["++bbbbbbbbbbbbbb++"; 6], true),
+            timeline: &timeline_of(&["++bbbbbbbbbbbbbb++"; 6], true),
         };
         let stalls = find(&facts, Some(&promise(Some(While::Majority))));
         let found = stalls.first().map(|it| it.nodes.join(" "));
         assert_eq!(found.as_deref(), expected, "{killed:?}");
         // Without the group of each key, the same outage is only noticed while all groups could serve.
         let unplaced = Facts {
-            silences: &silences(&["++bbbbbbbbbbbbbb++"; 6]),
+            timeline: &timeline(&["++bbbbbbbbbbbbbb++"; 6]),
             ..facts
         };
         let doubted = find(&unplaced, Some(&promise(Some(While::Majority))));
@@ -212,8 +404,9 @@ fn a_shard_stalls_only_while_its_own_nodes_and_most_electors_could_serve() {
         assert_eq!(is_doubted, all_could_serve, "{killed:?}");
         for stall in stalls {
             assert_eq!(stall.group.as_deref(), Some("2"));
-            assert!(!is_promised(&stall, Some(&promise(None))));
         }
+        // A promise for the time between faults does not cover it.
+        assert_eq!(find(&facts, Some(&promise(None))), []);
     }
 }
 
@@ -231,7 +424,7 @@ fn a_fault_is_only_held_while_clients_ask_a_majority_in_vain() {
         ("++      ", &["n1"], false),
     ] {
         let mut counts = Counts::default();
-        counts.silences = silences(&[clients; 3]);
+        counts.timeline = timeline(&[clients; 3]);
         let faults = [fault("kill: one", killed, &[])];
         let is_held = is_under_way(&plan.system, &faults, &counts, &(6 * SECOND..8 * SECOND));
         assert_eq!(is_held, expected, "{clients} {killed:?}");
@@ -242,7 +435,7 @@ fn a_fault_is_only_held_while_clients_ask_a_majority_in_vain() {
         is_under_way(&plan.system, faults, counts, &(6 * SECOND..8 * SECOND))
     };
     let mut counts = Counts::default();
-    counts.silences = silences(&["++------"; 3]);
+    counts.timeline = timeline(&["++------"; 3]);
     let mut crashed = counts.clone();
     crashed.exits.push(DaemonExit {
         node: "n2".into(),
@@ -371,8 +564,10 @@ fn the_search_agrees_with_brute_force_on_random_schedules() {
                 .obstacles
                 .push((start..random.random_range(start + 1..=TICKS), obstacle));
         }
-        let mut silence = Silence::default();
-        silence.period = 0..TICKS;
+        let mut silence = Silence {
+            period: 0..TICKS,
+            ..Silence::default()
+        };
         for node in 0..nodes {
             let pause = random.random_range(1..2 * TICKS);
             let periods = [0..pause.min(TICKS), pause + 2..TICKS];

@@ -58,6 +58,7 @@ fn the_facts_of_a_fault_are_read_back_from_its_description() {
         }];
         (record.affected, record.unrelated_packets) = (Some(0), Some(4));
         record.leadership = Some(Leadership {
+            contested_ns: None,
             before: "n1".into(),
             after: vec!["n2".into()],
             moved: true,

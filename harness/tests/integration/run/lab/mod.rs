@@ -1,6 +1,7 @@
 //! Complete runs in labs: a correct cluster is valid, a broken one is invalid, and an aborted run
 //! leaves nothing behind.
 
+mod catch_up;
 mod client_hosts;
 mod clients;
 mod crashes;

@@ -47,12 +47,47 @@ fn a_stall_is_only_found_while_a_majority_is_connected() {
     let control = lab.run(&playbook("kill: majority", promise)).exits(0);
     assert_eq!(lab.results()["figures"]["stalls"], json!(null));
     assert_contains(&control.stdout, &["which the promise does not cover"]);
-    assert!(!lab.ordeal("runs").exits(0).stdout.contains("stalled"));
+}
 
-    let unpromised = lab.run(&playbook("partition: leader", "")).exits(0);
-    if lab.results()["figures"]["stalls"][0]["starved_ns"].as_u64() < Some(1_000_000_000) {
-        assert_contains(&unpromised.stdout, &["VALID, BUT STALLED"]);
-        assert_contains(&lab.ordeal("runs").exits(0).stdout, &["valid, but stalled"]);
+#[test]
+fn a_stall_breaks_the_promise_of_the_system_file_and_is_unknown_without_one() {
+    let Some(lab) = Lab::up("promised", 3) else {
+        return;
+    };
+    let playbook = playbook("kill: leader", "").replace("9s", "14s");
+
+    for (promises, property, exit_code) in [
+        ("available_within: 2s", "availability", 1),
+        ("available_within: null", "progress", 2),
+        ("fails_over: false", "", 0),
+    ] {
+        lab.folder.write(
+            "system.yaml",
+            ONE_LEADER.replace("available_within: 2s", promises),
+        );
+        let printed = lab.run(&playbook).attempt().stdout;
+        let results = lab.results();
+
+        // Time in which the test's machine was overloaded proves nothing.
+        if results["figures"]["stalls"][0]["starved_ns"].as_u64() > Some(5_000_000_000) {
+            continue;
+        }
+        let properties = results["properties"].as_array().expect("a list").iter();
+        let failed = properties.filter(|it| it["verdict"] != "valid");
+        let failed: String = failed.filter_map(|it| it["name"].as_str()).collect();
+        assert_eq!(failed, property, "{printed}");
+        assert_eq!(results["exit_code"], exit_code, "{printed}");
+        assert_eq!(lab.latest("junit.xml").contains("<failure"), exit_code == 1);
+
+        let figures = &results["figures"];
+        assert!(
+            figures["longest_outage_ms"].as_f64() > Some(10_000.0),
+            "{figures}"
+        );
+        assert_eq!(
+            figures["headline"]["outage_ms"],
+            figures["longest_outage_ms"]
+        );
     }
 }
 
