@@ -49,7 +49,7 @@ pub struct Expect {
     /// If a member does not serve again after the faults, the run is invalid.
     #[serde(skip_serializing_if = "Tolerance::is_none")]
     pub unrecovered: Tolerance,
-    /// With `assertions: true`: those that must be reached, and those that may fail.
+    /// The assertions that must be reached, and those that may fail.
     #[serde(skip_serializing_if = "ExpectedAssertions::is_empty")]
     pub assertions: ExpectedAssertions,
 }

@@ -94,7 +94,7 @@ pub struct Playbook {
     /// Programs that test the cluster, such as an application's integration tests.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub commands: Vec<TestCommand>,
-    /// Collect the assertions that daemons, clients and commands make with Antithesis' SDKs.
+    /// The system makes assertions with Antithesis' SDKs, so a run without any is unknown. Those that fail always count.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub assertions: bool,
     /// Hosts that run the clients, for more load than one machine can generate. By default, the clients

@@ -336,10 +336,6 @@ fn check_expect(playbook: &Playbook, at: &Cursor) -> Result<(), YamlError> {
         let message = format!("unknown fault `{kind}`, expected one of {known}");
         return Err(at.join("available").join("despite").error(message));
     }
-    if !playbook.assertions && !playbook.expect.assertions.is_empty() {
-        let message = "no assertions are collected; add `assertions: true` to the playbook";
-        return Err(at.join("assertions").error(message));
-    }
     let known = operations(playbook);
     let ok = &playbook.expect.ok;
     for (part, minimums) in [

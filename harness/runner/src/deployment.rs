@@ -71,7 +71,7 @@ pub(super) async fn execute(
         probes,
         tally: Arc::clone(tally),
         awaited: Arc::new(Awaited::new(plan, &context.ending)),
-        assertions: collector.as_ref().map(|it| it.inbox.clone()),
+        assertions: collector.inbox.clone(),
     };
     let installed = context.ending.unless(deployment.install()).await;
     record.versions.extend(deployment.package_versions().await);
@@ -111,10 +111,8 @@ pub(super) async fn execute(
     {
         seen.collect(calls::fetch(&control, folder, purpose).await);
     }
-    if let Some(collector) = collector {
-        let judged = collector.finish(&plan.loaded, seen.began).await;
-        seen.assertions = seen.collect(judged).filter(|_| is_up);
-    }
+    let judged = collector.finish(&plan.loaded, seen.began).await;
+    seen.assertions = seen.collect(judged).flatten().filter(|_| is_up);
     result
 }
 

@@ -103,8 +103,7 @@ pub struct Deployed {
     deployment: Arc<Deployment>,
     probes: Arc<Probes>,
     tally: Arc<Tally>,
-    /// Set if the run collects assertions.
-    assertions: Option<Inbox>,
+    assertions: Inbox,
     awaited: Arc<awaited::Awaited>,
 }
 

@@ -471,7 +471,7 @@ impl Load {
         Ok(Load {
             working: Monitor::start(|stop| clients.run(Arc::clone(recording), pauses, stop)),
             silencer,
-            commands: Repeating::start(context, recorder, deployed.assertions.as_ref())?,
+            commands: Repeating::start(context, recorder, &deployed.assertions)?,
             gauges: gauges::start(context, deployed, recorder),
             contact: contact::start(deployed, recorder, context.plan.has_writers()),
             showing: Monitor::until_stopped(context.progress.show_counts(
@@ -531,12 +531,7 @@ impl Watchers {
                 .map(ordeal_system::workload::Load::converge);
             let parts = plan.parts().into_iter().zip(times).collect();
             live_checks.push(live_check::start(history, parts, symptom, ending.clone())?);
-            live_checks.extend(
-                deployed
-                    .assertions
-                    .as_ref()
-                    .map(|inbox| inbox.end_on_failure(ending)),
-            );
+            live_checks.push(deployed.assertions.end_on_failure(ending));
         }
         let (watched, log) = (|| Arc::clone(&deployed.deployment), || Arc::clone(recorder));
         let faults = plan.loaded.playbook.faults.0.clone();

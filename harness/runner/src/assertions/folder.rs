@@ -19,6 +19,8 @@ use crate::monitors::lifecycle::{Stop, stopped};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
+const LOOSE_POLL_INTERVAL: Duration = Duration::from_secs(1);
+
 /// How long a host waits for a change, before it is asked again.
 const WATCH_FOR: Duration = Duration::from_secs(20);
 
@@ -30,11 +32,21 @@ const PIECE_BYTES_MAX: u64 = 4 << 20;
 /// Names the writer of a file, given the file's name without its random ending.
 type Naming = Box<dyn Fn(&str) -> String + Send + Sync>;
 
+/// How a folder is followed. `slowdown` stretches the interval between two polls.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Following {
+    /// A host reports each change at once.
+    Closely { slowdown: u16 },
+    /// It is only asked now and then. Most systems make no assertions, and all labs share the few instances of `inotify`.
+    Loosely { slowdown: u16 },
+}
+
 pub(super) struct Folder {
     /// None for this machine.
     host: Option<Arc<Session>>,
     path: PathBuf,
     interval: Duration,
+    watch_for: Duration,
     naming: Naming,
     /// The number of bytes that were read of each file.
     files: BTreeMap<String, (u64, Decoder)>,
@@ -43,11 +55,11 @@ pub(super) struct Folder {
 }
 
 impl Folder {
-    /// Creates an empty folder. `slowdown` stretches the interval between two polls.
+    /// Creates an empty folder.
     pub(super) async fn create(
         host: Option<Arc<Session>>,
         path: PathBuf,
-        slowdown: u16,
+        following: Following,
         naming: impl Fn(&str) -> String + Send + Sync + 'static,
     ) -> Result<Folder> {
         let what = || format!("cannot create {} for assertions", path.display());
@@ -59,10 +71,17 @@ impl Folder {
         } else {
             fs::create_dir_all(&path).with_context(what)?;
         }
+        let (interval, watch_for) = match following {
+            Following::Closely { slowdown } => (POLL_INTERVAL * u32::from(slowdown), WATCH_FOR),
+            Following::Loosely { slowdown } => {
+                (LOOSE_POLL_INTERVAL * u32::from(slowdown), Duration::ZERO)
+            }
+        };
         Ok(Folder {
             host,
             path,
-            interval: POLL_INTERVAL * u32::from(slowdown),
+            interval,
+            watch_for,
             naming: Box::new(naming),
             files: BTreeMap::new(),
             listing: Vec::new(),
@@ -77,7 +96,7 @@ impl Folder {
         loop {
             let listing = async {
                 sleep(pause).await;
-                self.list(WATCH_FOR).await
+                self.list(self.watch_for).await
             };
             let listing = tokio::select! {
                 listing = listing => listing,
@@ -98,7 +117,7 @@ impl Folder {
                 table.send_modify(|table| table.add(event, &source, Instant::now()));
             }
         }
-        // A folder that stays is emptied by the next run that collects assertions.
+        // A folder that stays is emptied by the next run.
         if let Some(host) = &self.host {
             let path = self.path.to_string_lossy();
             let _ = host.change_file(&path, FileChange::RemoveFolder).await;

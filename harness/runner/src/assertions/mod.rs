@@ -22,13 +22,13 @@ use tokio::sync::watch;
 
 pub(super) use table::Judged;
 
-use ordeal_playbook::Loaded;
+use ordeal_playbook::{Loaded, Required};
 
 use super::RunContext;
 use super::clients::WORKER_FOLDER;
 use super::ending::{Cause, Ending};
 use super::monitors::lifecycle::Monitor;
-use folder::Folder;
+use folder::{Folder, Following};
 use table::Table;
 
 /// Follows the folders of the daemons and clients.
@@ -50,23 +50,28 @@ pub(super) struct Output {
 }
 
 impl Collector {
-    /// Call this before the daemons start. None unless the playbook asks for assertions.
-    pub(super) async fn start(context: &RunContext<'_>, nodes: &Control) -> Result<Option<Self>> {
+    /// Call this before the daemons start.
+    pub(super) async fn start(context: &RunContext<'_>, nodes: &Control) -> Result<Self> {
         let playbook = &context.plan.loaded.playbook;
-        if !playbook.assertions {
-            return Ok(None);
-        }
-        let slowdown = nodes.polling_factor();
+        let following = if playbook.assertions {
+            Following::Closely {
+                slowdown: nodes.polling_factor(),
+            }
+        } else {
+            Following::Loosely {
+                slowdown: nodes.polling_factor(),
+            }
+        };
         let mut folders = Vec::new();
         for node in nodes.sessions() {
             let (name, path) = (node.name().to_owned(), daemon::ASSERTIONS.into());
             let naming = move |_: &str| name.clone();
-            folders.push(Folder::create(Some(Arc::clone(node)), path, slowdown, naming).await?);
+            folders.push(Folder::create(Some(Arc::clone(node)), path, following, naming).await?);
         }
         let mut client_hosts = None;
         if playbook.client_hosts.is_empty() {
             let path = sdk::folder(&context.folder.file("logs"));
-            folders.push(Folder::create(None, path, 1, str::to_owned).await?);
+            folders.push(Folder::create(None, path, following, str::to_owned).await?);
         } else {
             let hosts = context.plan.client_hosts(context.cluster)?;
             let control = Control::connect(&hosts).await?;
@@ -77,26 +82,36 @@ impl Collector {
                 );
                 let (host, path) = (Some(Arc::clone(host)), sdk::folder(&logs));
                 let naming = move |client: &str| format!("{client} on {name}");
-                folders.push(Folder::create(host, path, slowdown, naming).await?);
+                folders.push(Folder::create(host, path, following, naming).await?);
             }
             client_hosts = Some(control);
         }
         let table = Table::new(playbook.expect.assertions.clone());
         let inbox = Inbox(watch::Sender::new(table));
-        Ok(Some(Collector {
+        Ok(Collector {
             followers: folders.into_iter().map(|it| inbox.follow(it)).collect(),
             inbox,
             _client_hosts: client_hosts,
-        }))
+        })
     }
 
-    /// Call this after all programs have ended. `began` is the start of the history.
-    pub(super) async fn finish(self, loaded: &Loaded, began: Option<Instant>) -> Result<Judged> {
+    /// Call this after all programs have ended. `began` is the start of the history. None if no program has
+    /// reported anything, and the playbook does not expect that.
+    pub(super) async fn finish(
+        self,
+        loaded: &Loaded,
+        began: Option<Instant>,
+    ) -> Result<Option<Judged>> {
         futures::future::try_join_all(self.followers.into_iter().map(Monitor::finish)).await?;
         let goal = ["expect", "assertions", "required"].map(Step::from);
         let line = loaded.source.place(&goal).map(|place| place.line);
         let began = began.unwrap_or_else(Instant::now);
-        Ok(self.inbox.0.borrow().judge(began, line))
+
+        let table = self.inbox.0.borrow();
+        let playbook = &loaded.playbook;
+        let is_expected =
+            playbook.assertions || playbook.expect.assertions.required != Required::default();
+        Ok((is_expected || table.has_output()).then(|| table.judge(began, line)))
     }
 }
 
@@ -121,7 +136,13 @@ impl Inbox {
         let folder = tempfile::Builder::new().prefix("ordeal-command-").tempdir();
         let folder = folder.context("cannot create a folder for assertions")?;
         let path = sdk::folder(folder.path());
-        let followed = Folder::create(None, path.clone(), 1, move |_| source.clone()).await?;
+        let followed = Folder::create(
+            None,
+            path.clone(),
+            Following::Closely { slowdown: 1 },
+            move |_| source.clone(),
+        )
+        .await?;
         Ok(Output {
             file: path.join("output.jsonl"),
             follower: self.follow(followed),

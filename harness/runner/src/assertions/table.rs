@@ -50,6 +50,10 @@ impl Table {
         }
     }
 
+    pub(super) fn has_output(&self) -> bool {
+        self.has_output
+    }
+
     pub(super) fn note_gap(&mut self, why: String) {
         self.gap.get_or_insert(why);
     }

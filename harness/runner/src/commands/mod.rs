@@ -59,7 +59,7 @@ struct Runner {
     system: Arc<System>,
     seed: u64,
     recorder: Arc<Recorder>,
-    assertions: Option<Inbox>,
+    assertions: Inbox,
     ending: Ending,
     stop_on_violation: bool,
     log: Log,
@@ -79,7 +79,7 @@ impl Repeating {
     pub(super) fn start(
         context: &RunContext<'_>,
         recorder: &Arc<Recorder>,
-        assertions: Option<&Inbox>,
+        assertions: &Inbox,
     ) -> Result<Repeating> {
         let (plan, mut monitors) = (context.plan, Vec::new());
         let commands = &plan.loaded.playbook.commands;
@@ -96,7 +96,7 @@ impl Repeating {
                 system: Arc::clone(&plan.system),
                 seed: plan.seed,
                 recorder: Arc::clone(recorder),
-                assertions: assertions.cloned(),
+                assertions: assertions.clone(),
                 ending: context.ending.clone(),
                 stop_on_violation: plan.stop_on_violation,
                 log: Log {
@@ -211,13 +211,12 @@ impl Runner {
         };
         let program = command.program().render(&self.system, variables);
         let mut program = program.map_err(|why| anyhow!(why))?;
-        let mut output = None;
-        if let Some(inbox) = &self.assertions {
-            let opened = inbox.open(format!("{COMMAND} {}", command.name)).await?;
-            let file = opened.file.clone().into_os_string();
-            program.env.insert(sdk::VARIABLE.to_owned(), file);
-            output = Some(opened);
-        }
+        let output = self
+            .assertions
+            .open(format!("{COMMAND} {}", command.name))
+            .await?;
+        let file = output.file.clone().into_os_string();
+        program.env.insert(sdk::VARIABLE.to_owned(), file);
         let line = |text: String, end| CommandLine {
             time: recorder.now_ns(),
             command: command.name.clone(),
@@ -254,9 +253,7 @@ impl Runner {
             run.describe(),
             Some(CommandEnd { start_ns, outcome }),
         ));
-        if let Some(output) = output {
-            output.close().await?;
-        }
+        output.close().await?;
         if let Some(error) = log.error.take() {
             bail!("cannot write {}: {error}", CommandLine::FILE);
         }

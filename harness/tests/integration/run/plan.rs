@@ -222,7 +222,7 @@ fn a_coverage_goal_without_its_fault_is_an_error() {
 }
 
 #[test]
-fn mistakes_in_commands_and_assertions_are_errors() {
+fn mistakes_in_commands_are_errors() {
     let command = |keys: &str| format!("commands: [{{name: a, {keys}}}]");
     for (text, expected) in [
         (String::new(), "expected `workloads` with an entry"),
@@ -234,10 +234,6 @@ fn mistakes_in_commands_and_assertions_are_errors() {
         (
             command("run: [x]") + "\nexpect: {outage: 1s}",
             "about clients",
-        ),
-        (
-            command("run: [x]") + "\nexpect: {assertions: {required: all}}",
-            "add `assertions: true`",
         ),
     ] {
         let error = mistake(&format!("name: x\nsystem: {{use: raft-node}}\n{text}\n"));

@@ -49,7 +49,6 @@ name: restart
 system: {use: ./journal-store.yaml, with: {bug: double-count}}
 nodes: 1
 time: {before: 0s, during: 5m, after: 0s}
-assertions: true
 workloads: [{kind: kv, clients: 1, keys: 1, rate: 50/s}]
 faults: [{kill: n1, every: 3s, for: 100ms}]
 expect: {assertions: {required: all}}
