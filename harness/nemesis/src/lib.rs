@@ -217,6 +217,19 @@ impl Nemesis {
         Ok(&self.prepared.get_or_try_init(start).await?.1)
     }
 
+    /// Finds the addresses that the hosts have now. One that is rebooting keeps those that it had.
+    async fn survey_addresses(&self) -> Result<(), NemesisError> {
+        let network = self.network().await?;
+        let surveys = self.control.sessions().map(async |session| {
+            match self.boots.of(session.name()).try_read() {
+                Ok(_up) => network.survey_host(session).await,
+                Err(_rebooting) => Ok(()),
+            }
+        });
+        futures::future::try_join_all(surveys).await?;
+        Ok(())
+    }
+
     /// Checks that every host supports a fault, so that a run does not fail halfway. For a network
     /// fault, this also finds the ports of other programs, whose packets then do not count as its effect.
     pub async fn can(&self, fault: &Fault) -> Result<(), NemesisError> {
@@ -302,6 +315,9 @@ impl Nemesis {
         self.prepare().await?;
         let kind = fault.as_kind();
         kind.check_options().map_err(NemesisError::BadOptions)?;
+        if fault.properties().counts_packets {
+            self.survey_addresses().await?;
+        }
         // The daemon at the event is frozen, so a question about the members would wait for its timeout.
         let is_plain = |it: &Target| matches!(it, Target::There | Target::All);
         let is_aimed = kind.targets_there() && kind.targets().into_iter().all(is_plain);
@@ -524,7 +540,7 @@ impl Nemesis {
             }
         }
         if let Some((_, network)) = self.prepared.get() {
-            view.addresses.clone_from(&network.addresses);
+            view.addresses = network.addresses();
         }
         for plan in self.active.lock().values().cloned() {
             let stopping = plan.actions.into_iter().filter(|it| it.1.stops_daemon());

@@ -1,6 +1,6 @@
 //! Faults of the packets between hosts.
 //!
-//! A fault covers every address of a host, because the system may use any of them. Its [`rules`] count
+//! A fault covers every address that a host has when it begins, because the system may use any of them. Its [`rules`] count
 //! the packets that it touches, apart from those on the [`ports`] of other programs.
 //!
 //! An address that several hosts have, such as that of Docker's bridge, is left out. A partition covers
@@ -20,7 +20,8 @@ use ordeal_agent::requests::IpVersion;
 use ordeal_agent::requests::facts::{HostAddresses, SurveyAddresses, SurveySockets};
 use ordeal_agent::requests::faults::{Ability, Chains, NetworkChange, ShapingDevices};
 use ordeal_control::daemon::Daemon;
-use ordeal_control::{Control, ControlError};
+use ordeal_control::{Control, ControlError, Session};
+use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
 use crate::NemesisError;
@@ -30,12 +31,10 @@ pub(crate) use ports::daemon_listens;
 use rules::{Rules, Verdict};
 pub use trials::network_trials;
 
-/// The network as the hosts have reported it before the first fault.
+/// The network as the hosts have last reported it.
 #[derive(Debug)]
 pub(crate) struct Network {
-    /// The addresses that identify each host. The inventory's come first.
-    pub(crate) addresses: BTreeMap<String, Vec<IpAddr>>,
-    surveys: BTreeMap<String, Survey>,
+    surveys: Mutex<BTreeMap<String, Survey>>,
     ports: OnceCell<ForeignPorts>,
 }
 
@@ -131,21 +130,28 @@ fn identify(surveys: &BTreeMap<String, Survey>) -> BTreeMap<String, Vec<IpAddr>>
 
 impl Network {
     pub(crate) async fn survey(control: &Control) -> Result<Self, ControlError> {
-        let found = try_join_all(control.sessions().map(|it| it.ask(SurveyAddresses))).await?;
-        let hosts = control.sessions().map(|it| it.host()).zip(found);
-        let surveys = hosts
-            .map(|(host, found)| {
-                (
-                    host.name.clone(),
-                    Survey::new(vec![host.peer(), host.address], found),
-                )
-            })
-            .collect();
-        Ok(Self {
-            addresses: identify(&surveys),
-            surveys,
+        let network = Self {
+            surveys: Mutex::default(),
             ports: OnceCell::new(),
-        })
+        };
+        try_join_all(control.sessions().map(|it| network.survey_host(it))).await?;
+        Ok(network)
+    }
+
+    /// Asks a host for its addresses. A system can take or move one at any time, as keepalived does.
+    pub(crate) async fn survey_host(&self, session: &Session) -> Result<(), ControlError> {
+        let host = session.host();
+        let survey = Survey::new(
+            vec![host.peer(), host.address],
+            session.ask(SurveyAddresses).await?,
+        );
+        self.surveys.lock().insert(host.name.clone(), survey);
+        Ok(())
+    }
+
+    /// The addresses that identify each host. The inventory's come first.
+    pub(crate) fn addresses(&self) -> BTreeMap<String, Vec<IpAddr>> {
+        identify(&self.surveys.lock())
     }
 
     /// Finds the ports of other programs, once. Until then, only SSH counts as one.
@@ -214,13 +220,17 @@ impl Network {
     /// Checks that a host can shape its packets to the other hosts.
     pub(crate) async fn check_shaping(&self, agent: Agent<'_>) -> Result<(), NemesisError> {
         let host = agent.session.name();
-        let others = self.addresses.iter().filter(|(other, _)| *other != host);
-        let to: Vec<IpAddr> = others.flat_map(|(_, all)| all).copied().collect();
+        let others = self
+            .addresses()
+            .into_iter()
+            .filter(|(other, _)| other != host);
+        let to: Vec<IpAddr> = others.flat_map(|(_, all)| all).collect();
         self.shaping(agent, 0, &to, "").await.map(drop)
     }
 
     fn rules(&self, agent: Agent<'_>, id: u64, others: &[IpAddr], verdict: Verdict) -> Chains {
-        let survey = &self.surveys[agent.session.name()];
+        let surveys = self.surveys.lock();
+        let survey = &surveys[agent.session.name()];
         let only_ssh = ForeignPorts::of(&[]);
         let foreign = self.ports.get().unwrap_or(&only_ssh);
         survey.rules(&agent.fault(id), others, verdict, foreign)
