@@ -44,9 +44,8 @@ impl Chosen {
         let lock = created.with_context(|| format!("cannot write to {}", cache.display()))?;
         // Another run may fetch it at the same time.
         lock.lock()?;
-        // The user's own files can change.
         let is_cached = ["digest", "files.tar"].map(|it| cache.join(it).is_file()) == [true; 2];
-        if is_cached && !matches!(self.from, Location::Path(..)) {
+        if is_cached && !self.from.can_change() {
             return Ok(());
         }
         let what = match &self.from {

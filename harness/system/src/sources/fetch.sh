@@ -52,7 +52,9 @@ build_maven() {
         done
         echo '</dependencies></project>'
     } >pom.xml
-    mvn --batch-mode --quiet org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies \
+    # By default, Maven only warns of a wrong checksum, and looks for a newer snapshot once a day.
+    mvn --batch-mode --quiet --strict-checksums --update-snapshots \
+        org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies \
         -DincludeScope=runtime "-DoutputDirectory=$files/lib"
     if [ "$main" ]; then
         javac --release 11 -proc:none -cp "$files/lib/*" -d classes "$main"

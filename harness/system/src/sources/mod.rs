@@ -230,6 +230,17 @@ impl Chosen {
 }
 
 impl Location {
+    /// True if the same name can stand for other files later: the user's own, or a Maven snapshot that is built again.
+    fn can_change(&self) -> bool {
+        match self {
+            Location::Path(..) => true,
+            Location::Registry(Registry::Maven, pins) => {
+                pins.iter().any(|pin| pin.version.ends_with("-SNAPSHOT"))
+            }
+            Location::Registry(..) | Location::Url(..) => false,
+        }
+    }
+
     fn own(path: String, digest: Option<String>) -> Result<Location, String> {
         let digest = digest.map(|digest| digest.to_lowercase());
         if let Some(digest) = &digest

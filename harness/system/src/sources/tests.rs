@@ -259,3 +259,15 @@ fn a_source_can_have_several_debian_packages() {
     let pins = Registry::Debian.parse("redis-server/trixie=8.0 redis-tools/trixie=8.0");
     assert_eq!(pins.map(|all| all.len()), Ok(2));
 }
+
+#[test]
+fn a_maven_snapshot_is_fetched_for_each_run() {
+    for (packages, expected) in [("a:b:1.0", false), ("a:b:1.0 a:c:1.1-SNAPSHOT", true)] {
+        let pins = Registry::Maven.parse(packages).unwrap();
+        assert_eq!(
+            Location::Registry(Registry::Maven, pins).can_change(),
+            expected,
+            "{packages}"
+        );
+    }
+}
