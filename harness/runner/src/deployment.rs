@@ -73,7 +73,11 @@ pub(super) async fn execute(
         awaited: Arc::new(Awaited::new(plan, &context.ending)),
         assertions: collector.inbox.clone(),
     };
-    let installed = context.ending.unless(deployment.install()).await;
+    let installing = async {
+        deployment.install().await?;
+        deployment.note_earlier_logs().await
+    };
+    let installed = context.ending.unless(installing).await;
     record.versions.extend(deployment.package_versions().await);
     let result = match installed {
         Some(Ok(())) => test(context, &deployed, launchers, record, seen).await,
@@ -190,6 +194,13 @@ async fn collect_gaps(context: &RunContext<'_>, deployed: &Deployed, seen: &mut 
         .extend(failures.map(|it| gaps::of_probe(context.plan, it)));
     let of_logs = seen.collect(gaps::of_logs(&deployed.deployment).await);
     seen.gaps.extend(of_logs.into_iter().flatten());
+    let unwritten = seen.collect(deployed.deployment.unwritten_logs().await);
+    seen.gaps.extend(
+        unwritten
+            .into_iter()
+            .flatten()
+            .map(|it| gaps::of_unwritten_log(it)),
+    );
     let outputs = deployed.probes.failed_outputs();
     let has_failed = |it: &FaultRecord| it.chore().is_some() && !it.is_effective();
     if !outputs.is_empty() && (has_failed_probe || seen.faults.iter().any(has_failed)) {

@@ -191,6 +191,16 @@ pub(crate) fn of_contact(blind: &[Range<u64>], promise: Option<&Availability>) -
         .then(|| gap.needed_by(could_hide.then(|| "`expect.available`".into())))
 }
 
+/// An entry of `other_logs` that has matched nothing. A log of errors is empty in a sound run, so no property needs it.
+pub(crate) fn of_unwritten_log(pattern: &str) -> Gap {
+    Gap::new(
+        GapKind::Log,
+        format!("the log {pattern}"),
+        "no node has written to such a file".into(),
+        "check `other_logs` in the system file",
+    )
+}
+
 /// A panic is only seen in the log, unless the daemon exits.
 pub(crate) async fn of_logs(deployment: &Deployment) -> Result<Vec<Gap>> {
     let defects = deployment.defective_logs().await?;

@@ -145,6 +145,7 @@ fn role_of(service: &str, own: Option<RoleDefinition>, serves_by_default: bool) 
         argv: command(verb),
         env: [].into(),
         log: format!("/var/lib/ordeal/{service}.log"),
+        other_logs: Vec::new(),
         crash_log: Vec::new(),
         stop_log: Vec::new(),
         trace: None,

@@ -44,6 +44,8 @@ pub struct SearchLog {
     pub log: PathBuf,
     pub patterns: Vec<String>,
     pub lines_after: usize,
+    /// The bytes at its start that are not searched.
+    pub skip: u64,
 }
 
 impl Request for SearchLog {
@@ -56,7 +58,8 @@ impl Request for SearchLog {
         let offset = paths::read(&paths::suffixed(&self.log, ".from"))?
             .trim()
             .parse()
-            .unwrap_or(0);
+            .unwrap_or(0)
+            .max(self.skip);
         if let Some(file) = (Extent::Range {
             offset,
             bytes: u64::MAX,

@@ -216,6 +216,10 @@ pub struct DaemonDefinition {
     pub env: BTreeMap<String, String>,
     /// The file for its output.
     pub log: String,
+    /// The logs that it writes by itself. They are kept and searched for crashes like `log`. A `*` in the name of a file
+    /// matches any text.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_logs: Vec<String>,
     /// Strings in the log that indicate a crash, in addition to panics, assertions and
     /// sanitizer errors.
     #[serde(default)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::join_all;
-use ordeal_agent::requests::files::{Extent, FileChange};
+use ordeal_agent::requests::files::{Extent, FileChange, WatchFolder};
 use ordeal_agent::requests::logs::{FindMemoryKills, InspectLog, LogDefect, SearchLog};
 use ordeal_control::Session;
 use ordeal_control::cluster::Kind;
@@ -54,14 +54,163 @@ impl LoggedError {
     }
 }
 
+/// A log on a node.
+struct Log<'a> {
+    /// The name from [`Daemon::logs`], or `NODE@FILE` for one of `other_logs`.
+    name: String,
+    session: &'a Session,
+    path: String,
+    /// The bytes at its start that were there before the deployment.
+    earlier_bytes: u64,
+}
+
+/// What is known about the files of `other_logs`.
+#[derive(Debug, Default)]
+pub(super) struct OtherLogs {
+    /// By node and path: their sizes before the daemons started.
+    earlier_bytes: BTreeMap<(String, String), u64>,
+    /// By the name of the log: all errors that any search has found. A server can rotate such a file, or replace it with
+    /// another node's.
+    errors: BTreeMap<String, Vec<LoggedError>>,
+}
+
+impl OtherLogs {
+    fn keep(&mut self, name: &str, found: Vec<LoggedError>) {
+        let kept = self.errors.entry(name.to_owned()).or_default();
+        for error in found {
+            // A later search may have more of the lines that follow.
+            let line = error.text.lines().next();
+            match kept.iter_mut().find(|it| it.text.lines().next() == line) {
+                Some(known) => *known = error,
+                None => kept.push(error),
+            }
+        }
+    }
+}
+
+/// True if a name matches a pattern in which `*` stands for any text.
+fn matches(pattern: &str, name: &str) -> bool {
+    let Some((start, rest)) = pattern.split_once('*') else {
+        return pattern == name;
+    };
+    name.strip_prefix(start).is_some_and(|tail| {
+        (0..=tail.len())
+            .filter_map(|skipped| tail.get(skipped..))
+            .any(|end| matches(rest, end))
+    })
+}
+
+/// The files that match an entry of `other_logs`, with their sizes.
+async fn list_matching(session: &Session, pattern: &str) -> Result<Vec<(String, u64)>> {
+    let (folder, name) = pattern.rsplit_once('/').unwrap_or_default();
+    // The server may create the folder later.
+    if session.file_size(folder).await?.is_none() {
+        return Ok(Vec::new());
+    }
+
+    let listing = session.ask(WatchFolder {
+        path: folder.into(),
+        known: Vec::new(),
+        within: Duration::ZERO,
+    });
+    let files = listing
+        .await
+        .with_context(|| format!("cannot list {folder} on {}", session.name()))?;
+    let matching = files.into_iter().filter(|file| matches(name, &file.name));
+    Ok(matching
+        .map(|file| (format!("{folder}/{}", file.name), file.bytes))
+        .collect())
+}
+
 impl Deployment {
-    /// The name, the session and the path of each log. The names are those of [`Daemon::logs`].
-    fn logs(&self) -> Vec<(String, &Session, &str)> {
+    /// The name, the session and the path of each log that has a daemon's output. The names are those of [`Daemon::logs`].
+    fn output_logs(&self) -> Vec<(String, &Session, &str)> {
         let all = self.daemons.iter().flat_map(|(node, daemon)| {
             let logs = daemon.logs(node).into_iter();
             logs.map(move |(name, path)| (name, self.session(node), path))
         });
         all.collect()
+    }
+
+    /// Each entry of `other_logs`, with each node that has its daemon.
+    fn log_patterns(&self) -> Vec<(&Node, &String)> {
+        let all = self.system.nodes.iter().flat_map(|node| {
+            let daemons = self.system.daemons_on(node).into_iter();
+            daemons
+                .flat_map(|(_, daemon)| &daemon.other_logs)
+                .map(move |pattern| (node, pattern))
+        });
+        all.collect()
+    }
+
+    /// Notes what the files of `other_logs` have now, so that it is not held against the daemons. Call this before they
+    /// start. Ordeal has not made these files, so it does not delete them.
+    pub async fn note_earlier_logs(&self) -> Result<()> {
+        for (node, pattern) in self.log_patterns() {
+            for (path, bytes) in list_matching(self.session(&node.name), pattern).await? {
+                let earlier = &mut self.other_logs.lock().await.earlier_bytes;
+                earlier.insert((node.name.clone(), path), bytes);
+            }
+        }
+        Ok(())
+    }
+
+    /// The files of an entry of `other_logs` that have changed since the deployment.
+    async fn written_logs(&self, node: &Node, pattern: &str) -> Result<Vec<Log<'_>>> {
+        let session = self.session(&node.name);
+        let files = list_matching(session, pattern).await?;
+
+        let earlier = &self.other_logs.lock().await.earlier_bytes;
+        let logs = files.into_iter().filter_map(|(path, bytes)| {
+            let earlier_bytes = earlier
+                .get(&(node.name.clone(), path.clone()))
+                .copied()
+                .unwrap_or(0);
+            let file = path
+                .trim_start_matches('/')
+                .trim_end_matches(".log")
+                .replace(['/', '@'], "-");
+            (bytes != earlier_bytes).then(|| Log {
+                name: format!("{}@{file}", node.name),
+                session,
+                path,
+                // A file that has shrunk was begun anew.
+                earlier_bytes: if bytes < earlier_bytes {
+                    0
+                } else {
+                    earlier_bytes
+                },
+            })
+        });
+        Ok(logs.collect())
+    }
+
+    /// All logs of all nodes.
+    async fn logs(&self) -> Result<Vec<Log<'_>>> {
+        let outputs = self.output_logs().into_iter();
+        let mut logs: Vec<Log<'_>> = outputs
+            .map(|(name, session, path)| Log {
+                name,
+                session,
+                path: path.to_owned(),
+                earlier_bytes: 0,
+            })
+            .collect();
+        for (node, pattern) in self.log_patterns() {
+            logs.extend(self.written_logs(node, pattern).await?);
+        }
+        Ok(logs)
+    }
+
+    /// The entries of `other_logs` that no node has written to. They are likely to be wrong.
+    pub async fn unwritten_logs(&self) -> Result<Vec<&String>> {
+        let mut is_written: BTreeMap<&String, bool> = BTreeMap::new();
+        for (node, pattern) in self.log_patterns() {
+            let has_files = !self.written_logs(node, pattern).await?.is_empty();
+            *is_written.entry(pattern).or_default() |= has_files;
+        }
+        is_written.retain(|_, is_written| !*is_written);
+        Ok(is_written.into_keys().collect())
     }
 
     /// Finds the first lines in each log that match one of these extended regular expressions.
@@ -70,16 +219,26 @@ impl Deployment {
         patterns: &[String],
     ) -> Result<BTreeMap<String, Vec<LoggedError>>> {
         let mut found = BTreeMap::new();
-        let logs = self.logs();
-        let searches = logs.iter().map(|(_, session, path)| {
-            session.fetch(SearchLog {
-                log: path.into(),
+        let logs = self.logs().await?;
+        let searches = logs.iter().map(|log| {
+            log.session.fetch(SearchLog {
+                log: (&log.path).into(),
+                skip: log.earlier_bytes,
                 patterns: patterns.to_vec(),
                 lines_after: TRACE_LINES,
             })
         });
         let outputs = join_all(searches.collect::<Vec<_>>()).await;
-        for ((name, session, path), output) in logs.iter().zip(outputs) {
+        for (
+            Log {
+                name,
+                session,
+                path,
+                ..
+            },
+            output,
+        ) in logs.iter().zip(outputs)
+        {
             let (from, matches) =
                 output.with_context(|| format!("cannot search {path} on {}", session.name()))?;
             if matches.is_empty() {
@@ -93,21 +252,29 @@ impl Deployment {
                 _ => Starts::default(),
             };
             let errors = LoggedError::parse(&matches, |offset| starts.of_log_offset(from + offset));
-            found.insert(name.clone(), errors);
+            if writers.is_empty() {
+                self.other_logs.lock().await.keep(name, errors);
+            } else {
+                found.insert(name.clone(), errors);
+            }
         }
+        found.extend(self.other_logs.lock().await.errors.clone());
         Ok(found)
     }
 
     /// The logs that may lack what their daemons have written, each with its name and its path.
     pub async fn defective_logs(&self) -> Result<Vec<(String, &str, LogDefect)>> {
-        let inspections = self.logs().into_iter().map(async |(name, session, path)| {
-            let defect = session.ask(InspectLog { log: path.into() }).await?;
-            // A node that has not joined has no log.
-            let daemon = &self.daemons[Daemon::node_of_log(&name)];
-            let is_unused = defect == Some(LogDefect::Missing)
-                && daemon.status(session).await? == State::Stopped;
-            anyhow::Ok(defect.filter(|_| !is_unused).map(|it| (name, path, it)))
-        });
+        let inspections = self
+            .output_logs()
+            .into_iter()
+            .map(async |(name, session, path)| {
+                let defect = session.ask(InspectLog { log: path.into() }).await?;
+                // A node that has not joined has no log.
+                let daemon = &self.daemons[Daemon::node_of_log(&name)];
+                let is_unused = defect == Some(LogDefect::Missing)
+                    && daemon.status(session).await? == State::Stopped;
+                anyhow::Ok(defect.filter(|_| !is_unused).map(|it| (name, path, it)))
+            });
         let all = join_all(inspections.collect::<Vec<_>>()).await;
         all.into_iter().filter_map(Result::transpose).collect()
     }
@@ -167,12 +334,20 @@ impl Deployment {
     /// Copies the logs of all nodes into a folder.
     pub async fn fetch_logs(&self, folder: &Path) -> Result<()> {
         std::fs::create_dir_all(folder)?;
-        let fetches = self
-            .logs()
-            .into_iter()
-            .map(|(name, session, path)| async move {
+        let fetches = self.logs().await?.into_iter().map(
+            |Log {
+                 name,
+                 session,
+                 path,
+                 earlier_bytes,
+             }| async move {
                 // Only the end of the log, because logs can be huge.
-                let end = match session.read_file(path, Extent::LastBytes(4_000_000)).await {
+                let mut bytes = 4_000_000;
+                if earlier_bytes > 0 {
+                    let size = session.file_size(&path).await?.unwrap_or(0);
+                    bytes = size.saturating_sub(earlier_bytes).min(bytes);
+                }
+                let end = match session.read_file(&path, Extent::LastBytes(bytes)).await {
                     // A fault may have left its disk unreadable.
                     Err(error) if !error.is_connection() => format!("({error})\n"),
                     end => end?.unwrap_or_default(),
@@ -180,7 +355,8 @@ impl Deployment {
                 let log = ordeal_control::secrets::mask_foreign(&end);
                 std::fs::write(folder.join(format!("{name}.log")), log.as_bytes())?;
                 Ok(())
-            });
+            },
+        );
         join_all(fetches).await.into_iter().collect()
     }
 

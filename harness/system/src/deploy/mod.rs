@@ -56,6 +56,7 @@ pub struct Deployment {
     claimed: Mutex<BTreeMap<String, footprint::Paths>>,
     /// The nodes whose data folders this deployment has emptied.
     emptied: Mutex<BTreeSet<String>>,
+    other_logs: Mutex<logs::OtherLogs>,
     /// The secret that the nodes share. Read or generated on first use.
     secret: OnceCell<String>,
     /// The current settings of each node.
@@ -106,6 +107,7 @@ impl Deployment {
             injected: Mutex::default(),
             claimed: Mutex::default(),
             emptied: Mutex::default(),
+            other_logs: Mutex::default(),
             secret: OnceCell::new(),
             settings,
             digests: BTreeMap::new(),

@@ -22,7 +22,7 @@ const SECTIONS: &str = "alarms backup build client commit daemon exec faults gau
     outcome raft ready request roles session state stored tls upload view";
 /// Ordeal evaluates nothing below these against a node. `sources` and `promises` have tests of their own.
 const PLAIN: &str = "about adds-only-when-healthy clients crash_log destroys_data extends frame harmless kinds learners-max log \
-    method mode name on outside packages parameters promises python python_without_apt redeploy rest secret secrets shared \
+    method mode name on other_logs outside packages parameters promises python python_without_apt redeploy rest secret secrets shared \
     sources start_in_turn starts stop_log timeout trace user within";
 /// The user chooses the keys in these.
 const MAPS: &str = "answers chores env faults files headers operations roles";

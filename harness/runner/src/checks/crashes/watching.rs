@@ -147,7 +147,7 @@ pub(crate) struct LogSearch {
 }
 
 /// Searches the logs until the run is over, to learn when each error was logged. Does nothing if
-/// none of the faults could explain an error.
+/// none of the faults could explain an error, and no server has a log of its own that it could replace.
 pub(crate) async fn watch_logs(
     deployment: Arc<Deployment>,
     recorder: Arc<Recorder>,
@@ -155,13 +155,18 @@ pub(crate) async fn watch_logs(
     mut over: watch::Receiver<bool>,
 ) -> Vec<LogSearch> {
     let mut searches = Vec::new();
-    if faults
-        .iter()
-        .all(|it| it.fault.strain() == Strain::Ordinary)
+    let definition = &deployment.system().definition;
+    let has_other_logs = definition
+        .daemons()
+        .any(|(_, daemon)| !daemon.other_logs.is_empty());
+    if !has_other_logs
+        && faults
+            .iter()
+            .all(|it| it.fault.strain() == Strain::Ordinary)
     {
         return searches;
     }
-    let patterns = patterns(&deployment.system().definition.crash_log());
+    let patterns = patterns(&definition.crash_log());
     loop {
         let (began, start_ns) = (Instant::now(), recorder.now_ns());
         let found = tokio::select! {

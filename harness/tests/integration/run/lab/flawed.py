@@ -1,6 +1,7 @@
 """A server with registers and one queue, and a flaw that shows from its second start on.
 
 Usage: flawed.py ADDRESS FLAW"""
+import ctypes
 import json
 import os
 import sys
@@ -25,6 +26,8 @@ if flaw == "exits":
     sys.exit("the journal has an unknown record")
 if flaw == "panics-once" and STARTS == 2:
     sys.exit("panic: the journal is shorter than its index")
+with open("/var/log/flawed-worker-1.log", "a") as file:
+    print("PANIC:  the worker has failed" if flaw == "worker-panics" else "the worker has started", file=file)
 if flaw == "slow":
     for step in range(130):
         print("replaying part", step, flush=True)
@@ -58,7 +61,9 @@ class Handler(BaseHTTPRequestHandler):
                 queue.append(value)
             else:
                 os.write(journal, json.dumps([self.path, value]).encode() + b"\n")
-                if FLAW != "no-sync":
+                if FLAW == "syncfs":
+                    ctypes.CDLL(None).syncfs(journal)
+                elif FLAW != "no-sync":
                     os.fsync(journal)
                 registers[self.path] = value
         self.answer(200, None)

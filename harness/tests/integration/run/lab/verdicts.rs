@@ -115,6 +115,23 @@ fn a_server_that_keeps_exiting_or_panics_once_is_invalid() {
 }
 
 #[test]
+fn a_panic_in_another_log_of_the_daemon_counts_only_in_its_own_run() {
+    let Some(lab) = lab("other-logs") else { return };
+    let logs = "  other_logs: [/var/log/flawed-worker-*.log]\nready:";
+    lab.folder
+        .write("system.yaml", SYSTEM.replace("ready:", logs));
+
+    let shown = run(&lab, PLAYBOOK, "worker-panics").exits(1).stdout;
+    assert_contains(&shown, &["the worker has failed"]);
+
+    run(&lab, PLAYBOOK, "none").exits(0);
+    assert_eq!(
+        lab.latest("logs/n1@var-log-flawed-worker-1.log"),
+        "the worker has started\n".repeat(2)
+    );
+}
+
+#[test]
 fn a_server_that_is_ready_but_takes_no_writes_has_not_recovered() {
     let Some(lab) = lab("read-only") else { return };
     for flaw in ["read-only", "writes-hang"] {
