@@ -11,7 +11,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use nix::mount::{MntFlags, umount2};
 use serde::{Deserialize, Serialize};
 
-use super::daemons::{Pidfile, State};
+use super::daemons::{Pidfile, State, whole_syncs};
 use super::host::iptables::{IpVersion, Table};
 use super::host::mounts::Mounts;
 use super::host::paths::{self, FileLock};
@@ -95,6 +95,7 @@ impl Request for StartInjector {
             poll(Duration::from_secs(5), || injector.running().is_none());
             anyhow::bail!("{}", logs::tail(&file("log"), 20));
         }
+        paths::append(&whole_syncs::folders_file(), &self.setup.folders.join("\n"))?;
         if !self.on_virtual_clock.is_empty() {
             virtual_time_ms()?;
             ask(&["check"])?;

@@ -7,9 +7,9 @@
 //! This crate is internal to `ordeal`: any release may change its API.
 
 pub mod clock_code;
-pub mod connect_trap;
 pub mod spawn;
 pub mod trace;
+pub mod trap;
 
 use std::io::{Error, Result};
 use std::os::fd::RawFd;

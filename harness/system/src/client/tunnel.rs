@@ -18,7 +18,7 @@ use std::thread;
 use std::time::Duration;
 
 use ordeal_control::route;
-use ordeal_sys::connect_trap::{Answer, Call, Trap};
+use ordeal_sys::trap::{Answer, Call, Trap, Trapped};
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, getpid, pidfd_getfd, pidfd_open};
 use socket2::{Socket, Type};
@@ -51,7 +51,7 @@ pub(super) fn spawn(command: &mut Command, system: &Arc<System>) -> io::Result<C
     let start = || -> io::Result<_> {
         let own = pidfd_open(getpid(), PidfdFlags::empty())?;
         pidfd_getfd(&own, own.as_raw_fd(), PidfdGetfdFlags::empty())?;
-        Ok((Trap::set()?, Child::spawn(command)))
+        Ok((Trap::set(Trapped::Connect)?, Child::spawn(command)))
     };
     match thread::scope(|scope| scope.spawn(start).join().expect("it does not panic")) {
         Ok((trap, child)) => {

@@ -14,6 +14,7 @@ mod records;
 mod restarts;
 mod starting;
 mod stopping;
+pub(super) mod whole_syncs;
 
 use std::path::PathBuf;
 use std::time::Duration;

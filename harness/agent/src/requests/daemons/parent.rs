@@ -13,6 +13,7 @@ use rustix::process::{self as unix, Resource, WaitOptions, getrlimit, setrlimit}
 use super::family::Family;
 use super::pidfile::Pidfile;
 use super::restarts::is_worth_a_restart;
+use super::whole_syncs;
 use crate::requests::OWN_PROGRAM;
 use crate::requests::host::processes::Process;
 use crate::requests::host::{bell, paths, tools, volatile};
@@ -60,12 +61,13 @@ pub(crate) fn run(pidfile: &str, is_meant_to_run: fn(&str) -> Result<bool>) -> R
         let from = daemon.record_start(&log)?;
         // Some emulators cannot do this. Orphans are then only known by their environment.
         let _ = unix::set_child_subreaper(Some(unix::getpid()));
-        let child = ordeal_sys::spawn::in_new_session(&mut tools::command(&[
-            OWN_PROGRAM,
-            "become",
-            pidfile,
-        ]))
-        .spawn()?;
+        let mut command = tools::command(&[OWN_PROGRAM, "become", pidfile]);
+        ordeal_sys::spawn::in_new_session(&mut command);
+        let child = if daemon.is_of_system() {
+            whole_syncs::spawn(&mut command, log.clone())?
+        } else {
+            command.spawn()?
+        };
         let process = Process::with_id(child.id()).context("cannot read /proc")?;
         release_agent()?;
         let status = reap_until(process)?;

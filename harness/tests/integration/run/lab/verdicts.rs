@@ -314,6 +314,11 @@ fn a_lost_write_is_traced_to_the_power_cut_and_the_file() {
     let shown = run(&lab, &playbook, "no-sync").exits(1).stdout;
     assert_contains(&shown, &["n1 lost ", " bytes of /var/lib/flawed/journal"]);
     run(&lab, &playbook, "none").exits(0);
+
+    // A strict power cut always goes through FUSE, to which Linux passes no `syncfs`.
+    let through_fuse = playbook.replace("{on: n1}", "{on: n1, strict: posix}");
+    run(&lab, &through_fuse, "no-sync").exits(1);
+    run(&lab, &through_fuse, "syncfs").exits(0);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Lets this process handle the `connect` calls of its children, with a seccomp filter.
+//! Lets this process handle some system calls of its children, with a seccomp filter.
 
 use std::io::{Error, Result};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
@@ -9,7 +9,15 @@ use crate::check;
 #[derive(Debug)]
 pub struct Trap(OwnedFd);
 
-/// A call of `connect` that waits for its answer.
+/// The system calls that can be trapped.
+#[derive(Clone, Copy, Debug)]
+pub enum Trapped {
+    Connect,
+    /// `sync` and `syncfs`.
+    Sync,
+}
+
+/// A call that waits for its answer. Its arguments are named as those of `connect`.
 #[derive(Clone, Copy, Debug)]
 pub struct Call {
     id: u64,
@@ -31,21 +39,32 @@ pub enum Answer {
 impl Trap {
     /// Traps the calls of this thread, and of all threads and processes that it starts. This cannot
     /// be undone. Without `CAP_SYS_ADMIN`, they also cannot gain privileges.
-    pub fn set() -> Result<Self> {
+    pub fn set(trapped: Trapped) -> Result<Self> {
         let instruction = |code: u32, k: u32, jf: u8| libc::sock_filter {
             code: code as u16,
             jt: 0,
             jf,
             k,
         };
-        let connect = libc::SYS_connect as u32;
-        let mut filter = [
-            // The number of the system call is the first word.
-            instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0),
-            instruction(libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K, connect, 1),
-            instruction(libc::BPF_RET, libc::SECCOMP_RET_USER_NOTIF, 0),
-            instruction(libc::BPF_RET, libc::SECCOMP_RET_ALLOW, 0),
-        ];
+        let numbers: &[libc::c_long] = match trapped {
+            Trapped::Connect => &[libc::SYS_connect],
+            Trapped::Sync => &[libc::SYS_sync, libc::SYS_syncfs],
+        };
+        // The number of the system call is the first word.
+        let mut filter = vec![instruction(
+            libc::BPF_LD | libc::BPF_W | libc::BPF_ABS,
+            0,
+            0,
+        )];
+        for number in numbers {
+            filter.push(instruction(
+                libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K,
+                *number as u32,
+                1,
+            ));
+            filter.push(instruction(libc::BPF_RET, libc::SECCOMP_RET_USER_NOTIF, 0));
+        }
+        filter.push(instruction(libc::BPF_RET, libc::SECCOMP_RET_ALLOW, 0));
         let program = libc::sock_fprog {
             len: filter.len() as u16,
             filter: filter.as_mut_ptr(),
