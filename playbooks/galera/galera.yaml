@@ -123,11 +123,11 @@ promises:
 client:
   exec:
     argv:
-      - /usr/bin/python3        # the one that sees Debian's packages
+      - python3
       - ./galera-client.py
       - "{{ port }}"
     shared: true
-    packages: {python3-pymysql: /usr/lib/python3/dist-packages/pymysql}
+    python: [PyMySQL==1.1.1]
   timeout: 2s
 
 operations:

@@ -158,9 +158,9 @@ promises: {nodes: [3], level: serializable, workloads: [append], except: [pause,
 
 client:
   exec:
-    argv: [/usr/bin/python3, ./postgresql-client.py, "{{ port }}", serializable]
+    argv: [python3, ./postgresql-client.py, "{{ port }}", serializable]
     shared: true
-    packages: {python3-psycopg2: /usr/lib/python3/dist-packages/psycopg2}
+    python: [psycopg2-binary==2.9.11]
   timeout: 2s
 
 operations:

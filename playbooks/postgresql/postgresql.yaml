@@ -84,13 +84,12 @@ promises: {nodes: [1], fails_over: false, level: serializable, workloads: [appen
 client:
   exec:
     argv:
-      - "{{ '/usr/bin/' if machine.apt else '' }}python3"    # the one that sees its library
+      - python3
       - ./postgresql-client.py
       - "{{ port }}"
       - "{{ isolation }}"
     shared: true
-    packages: {python3-psycopg2: /usr/lib/python3/dist-packages/psycopg2}
-    python_without_apt: [psycopg2-binary==2.9.11]
+    python: [psycopg2-binary==2.9.11]
   timeout: 2s
 
 operations:

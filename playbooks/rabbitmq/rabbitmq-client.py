@@ -13,7 +13,9 @@ from pika.exceptions import AMQPError, UnroutableError
 
 port, kind = sys.argv[1:]
 durable = kind != "transient"
-arguments = {"x-queue-type": "quorum" if kind == "quorum" else "classic"}
+# From 4.0 on, a quorum queue drops a message after 20 deliveries by default. Earlier versions refuse -1 as a limit.
+QUORUM_QUEUE = {"x-queue-type": "quorum", "x-delivery-limit": 1_000_000_000}
+arguments = QUORUM_QUEUE if kind == "quorum" else {"x-queue-type": "classic"}
 properties = pika.BasicProperties(delivery_mode=2 if durable else 1)
 
 PATIENCE = 1.5                        # seconds; less than `client.timeout`, after which the outcome is unknown

@@ -90,12 +90,12 @@ promises:
 client:
   exec:
     argv:
-      - /usr/bin/python3        # the one that sees Debian's packages
+      - python3
       - ./rabbitmq-client.py
       - "{{ port }}"
       - "{{ queue }}"
     shared: true
-    packages: {python3-pika: /usr/lib/python3/dist-packages/pika}
+    python: [pika==1.3.2]
   timeout: 2s
 
 operations:

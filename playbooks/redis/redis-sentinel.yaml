@@ -109,10 +109,9 @@ promises: {with: {appendonly: "yes", appendfsync: always}, nodes: [1], workloads
 
 client:
   exec:
-    argv: ["{{ '/usr/bin/' if machine.apt else '' }}python3", ./redis-client.py, "{{ sentinel_port }}"]
+    argv: [python3, ./redis-client.py, "{{ sentinel_port }}"]
     shared: true
-    packages: {python3-redis: /usr/lib/python3/dist-packages/redis}
-    python_without_apt: [redis==4.3.4]
+    python: [redis==4.3.4]
   timeout: 2s
 
 operations:

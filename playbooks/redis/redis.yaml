@@ -51,10 +51,9 @@ promises:
 
 client:
   exec:
-    argv: ["{{ '/usr/bin/' if machine.apt else '' }}python3", ./redis-waitaof-client.py, "{{ port }}"]
+    argv: [python3, ./redis-waitaof-client.py, "{{ port }}"]
     shared: true
-    packages: {python3-redis: /usr/lib/python3/dist-packages/redis}
-    python_without_apt: [redis==4.3.4]
+    python: [redis==4.3.4]
   timeout: 4s
 
 operations:

@@ -7,7 +7,8 @@ system: {use: valkey-cluster}
 nodes: 6
 time: {before: 2s, during: 18s, after: 3s}
 workloads:
-  - {kind: set, clients: 1n, keys: 4, rate: 100/s}
+  # A primary shows a write before WAIT confirms it, and may then lose it.
+  - {kind: set, check: set-acknowledged, clients: 1n, keys: 4, rate: 100/s}
 faults:
   - {chore: {name: migrate, on: leader}, group: {key: k2}, at: 0s}
   - {kill: leader, group: {key: k0}, at: 2s, for: 8s, until: new-leader}

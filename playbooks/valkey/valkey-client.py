@@ -11,6 +11,14 @@ REPLICAS, READS, REDIRECTS = int(sys.argv[1]), sys.argv[2], sys.argv[3]
 REDIRECTS_MAX = 5
 # After these errors, the server has not executed the command.
 REFUSALS = {"CLUSTERDOWN", "TRYAGAIN", "NOREPLICAS", "MISCONF"}
+# Some versions of the library turn the first word of these errors into a class, and remove it from the text.
+FIRST_WORDS = {"MovedError": "MOVED", "AskError": "ASK", "ClusterDownError": "CLUSTERDOWN", "TryAgainError": "TRYAGAIN"}
+
+
+def words_of(error: Exception) -> list[str]:
+    """The words of an error as the server has sent it."""
+    first_word = FIRST_WORDS.get(type(error).__name__)
+    return ([first_word] if first_word else []) + str(error).split()
 
 
 class Client(ordeal_client.Client):
@@ -48,7 +56,7 @@ class Client(ordeal_client.Client):
             try:
                 return host, self.call(host, command, key, *arguments)
             except redis.ResponseError as error:
-                kind, *details = str(error).split()
+                kind, *details = words_of(error)
                 if kind in REFUSALS:
                     raise ordeal_client.Fail(kind, reconnect=True) from error
                 if kind not in ("MOVED", "ASK"):

@@ -83,20 +83,20 @@ faults:
     heal: [*admin, close-slot, *cli, *me, *all]
     destroys_data: false
 
+# Its specification allows a failover to lose acknowledged writes, so no page is cited here.
 promises:
-  documented: https://valkey.io/topics/cluster-spec/
   nodes: [6]
   workloads: [set]              # a deposed primary answers reads for a while, so a register is not linearizable
+  checks: {set: set-acknowledged}
   available_within: 15s
   restart_after_disk_error: true
   faults: [{command: open-slot, every: 8s, for: 4s}]
 
 client:
   exec:
-    argv: ["{{ '/usr/bin/' if machine.apt else '' }}python3", ./valkey-client.py, "{{ wait }}", "{{ reads }}", "{{ redirects }}"]
+    argv: [python3, ./valkey-client.py, "{{ wait }}", "{{ reads }}", "{{ redirects }}"]
     shared: true
-    packages: {python3-redis: /usr/lib/python3/dist-packages/redis}
-    python_without_apt: [redis==4.3.4]
+    python: [redis==4.3.4]
   timeout: 3s
 
 operations:

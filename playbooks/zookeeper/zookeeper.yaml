@@ -144,13 +144,12 @@ promises:
 client:
   exec:
     argv:
-      - "{{ '/usr/bin/' if machine.apt else '' }}python3"    # the one that sees its library
+      - python3
       - ./zookeeper-client.py
       - "{{ client_port }}"
       - "{{ reads }}"
     shared: true
-    packages: {python3-kazoo: /usr/lib/python3/dist-packages/kazoo}
-    python_without_apt: [kazoo==2.10.0]
+    python: [kazoo==2.10.0]
   timeout: 2s
 
 operations:

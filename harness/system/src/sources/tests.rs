@@ -181,7 +181,7 @@ fn debian_uses_its_packages_and_other_machines_their_java_if_it_is_new_enough() 
     assert_eq!(etcd[0].id(), "etcd-3.5.16-e0d6fa79");
     let (redis, _) = choose_shipped(debian, "redis", &[]);
     let client = redis.client.exec.unwrap();
-    assert!(client.python.is_empty() && client.packages.contains_key("python3-redis"));
+    assert!(client.python == ["redis==4.3.4"] && client.packages.is_empty());
 
     assert!(!Machine::new(false, DEBIAN, "").debian);
     for (java, is_fetched) in [
