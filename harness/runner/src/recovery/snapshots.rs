@@ -107,7 +107,7 @@ impl Installations {
                 .read_file(path, Extent::Range { offset, bytes })
                 .await?;
             let text = text.unwrap_or_default();
-            let text = ordeal_control::secrets::mask(&text);
+            let text = ordeal_control::secrets::mask_foreign(&text);
             match known {
                 None => self.note_earlier(&text, Instant::now()),
                 Some(_) => self.note(&text, Instant::now()),
