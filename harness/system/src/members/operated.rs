@@ -95,7 +95,7 @@ impl Members {
             .system
             .parameters
             .get("group")
-            .is_some_and(|group| group.is_null());
+            .is_some_and(serde_json::Value::is_null);
         if self.operated.is_none() || !is_about_all {
             return others;
         }

@@ -21,7 +21,7 @@ use procfs::process::Stat;
 
 use super::State;
 use crate::requests::host::paths::{self, FileLock};
-use crate::requests::host::processes::{self, Process};
+use crate::requests::host::processes::Process;
 use crate::requests::host::{poll, volatile};
 
 /// A traced daemon seems paused whenever it waits for its tracer, but not for this long.

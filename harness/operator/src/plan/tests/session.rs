@@ -276,7 +276,6 @@ impl Session {
             (Step::Control(Verb::Stop | Verb::Kill, _), _) => {
                 world.machines[at].daemon = Presence::Stopped;
             }
-            (Step::Backup { .. }, _) => {}
             (Step::Restart(..), _) => {
                 world.machines[at].daemon = Presence::Stopped;
                 if had_quorum && !world.has_quorum() {
