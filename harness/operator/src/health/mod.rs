@@ -70,6 +70,15 @@ impl Health {
                 Degraded,
                 format!("one group has only the {weakest}; `ordeal members set` gives all groups the same voters"),
             );
+        } else if seen
+            .other_groups
+            .iter()
+            .any(|group| group.voters != now.voters)
+        {
+            health.report(
+                Degraded,
+                "the groups have different voters; `ordeal members set` gives all the same".into(),
+            );
         }
         for node in seen
             .nodes(|node, _| seen.is_member(node))
