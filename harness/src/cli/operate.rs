@@ -23,8 +23,9 @@ pub(super) use ordeal_operator::target::{
 /// The options that name the system.
 #[derive(Clone, Debug, Args)]
 pub(super) struct SystemOptions {
-    /// The system on the cluster: a name, or a YAML file. By default the one that the hosts run, or
-    /// the one chosen with `ordeal use`, or else raft-node
+    /// A name or a YAML file [default: what the hosts run, or else raft-node]
+    ///
+    /// For hosts that run nothing yet, `ordeal use` can choose another default.
     #[arg(long, global = true, value_name = "SYSTEM")]
     pub(super) system: Option<String>,
     /// If the hosts belong to several clusters: a host of the one that you mean

@@ -34,10 +34,8 @@ use status::{health, status};
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  \
     ordeal cluster deploy n1 n2 n3         create a cluster on three hosts\n  \
-    ordeal cluster status\n  \
     ordeal cluster restore friday.tgz      to one host; then the others join\n  \
     ordeal cluster recover n2 --force      continue with one survivor after losing a majority\n\n\
-    Commands that would lose the quorum are refused; use --force to override.\n\
     Ctrl-C lets the current step finish, and names the command that continues.")]
 pub(super) struct ClusterCommand {
     #[command(subcommand)]
@@ -126,7 +124,7 @@ enum Action {
         #[arg(long)]
         admin: bool,
     },
-    /// Give an open cluster TLS and an admin token, one node at a time. Applications then need `credentials`
+    /// Give an open cluster TLS and an admin token, one node at a time
     #[command(after_help = "Examples:\n  ordeal cluster secure")]
     Secure,
     /// Give the members new certificates, and restart them, one at a time
@@ -209,7 +207,7 @@ enum Action {
         #[arg(long)]
         insecure: bool,
     },
-    /// Put back the cluster that a test run of release 0.4 or earlier has set aside, in place of the run's data
+    /// Put back a cluster that a test run has set aside, in place of the run's data
     #[command(after_help = "Examples:\n  ordeal cluster bring-back --on hosts.yaml")]
     BringBack,
     /// Continue with one survivor after a majority is lost for good (raft-node only)
