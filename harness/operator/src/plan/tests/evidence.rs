@@ -148,7 +148,12 @@ fn nothing_is_deleted_without_a_commit() {
             };
             let plan = plan(&seen, wish).unwrap();
             let last = plan.steps.last().unwrap();
-            assert_eq!(plan.objections(), [""; 0], "{system}");
+            let loses_a_copy = is_deleted && matches!(wish, Wish::Voters { .. });
+            assert_eq!(
+                plan.objections().len(),
+                usize::from(loses_a_copy),
+                "{system}"
+            );
             assert_eq!(last.deletes == ["n3"], is_deleted, "{system}");
             assert_eq!(last.sets_aside == ["n3"], !is_deleted, "{system}");
             assert_eq!(

@@ -177,7 +177,11 @@ impl Intent {
         let may_add = has_room
             && (staying_work || !system.adds_only_when_healthy)
             && (is_strong || system.can(Change::AddLearner));
+        let learners_after = &world.members.learners - wanted;
+        let keeps_copies =
+            wanted.len() + learners_after.len() >= voters.len() + world.members.learners.len();
         world.has_quorum()
+            && (retiring.is_empty() || keeps_copies)
             && is_majority(wanted, |at| world.works(at) || joining.contains(&at))
             && joining.iter().all(can_join)
             && (joining.is_empty() || may_add)
