@@ -146,8 +146,11 @@ fn all_commands_and_options_exist() {
     for page in pages() {
         for line in blocks(&page).iter().flat_map(Block::commands) {
             let command = line.split(['#', '|', '>', '&']).next().unwrap_or_default();
-            // Only a shell can split the others into words.
-            if command.starts_with("ordeal ") && !command.contains(['\'', '"', '$']) {
+            // Only a shell can split some lines into words, and others need a file or a variable of the reader.
+            let needs_more = command.contains(['\'', '"', '$'])
+                || command.contains(":file=")
+                || command.contains(":env=");
+            if command.starts_with("ordeal ") && !needs_more {
                 let parsed =
                     ordeal::cli::command().try_get_matches_from(command.split_whitespace());
                 let error = parsed.err().filter(clap::Error::use_stderr);
