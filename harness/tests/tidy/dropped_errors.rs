@@ -6,7 +6,7 @@ use super::{assert_none, rust};
 const DROPPED_MAX: [(&str, usize); 8] = [
     ("launch", 11),
     ("nemesis", 5),
-    ("operator", 43),
+    ("operator", 42),
     ("playbook", 4),
     ("review", 27),
     ("runner", 53),

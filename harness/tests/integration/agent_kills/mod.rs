@@ -55,6 +55,9 @@ pub(crate) fn insert_relay(lab: &Lab) {
     lab.with_control(async |_, control| {
         let (n1, agent) = (control.host("n1"), "/opt/ordeal/ordeal-agent");
         scene::idle().start(n1).await.unwrap();
+        // Without the mark of a run, the bystander could be a service.
+        let mark = "mkdir -p /var/lib/ordeal/clusters; echo /var/lib/idle >/var/lib/ordeal/clusters/tested";
+        n1.run(["sh", "-c", mark]).await.unwrap();
         n1.run(["mv", agent, "/opt/real-agent"]).await.unwrap();
         n1.write_file(agent, include_str!("relay.py"), 0o755)
             .await

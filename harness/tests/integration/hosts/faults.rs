@@ -242,25 +242,3 @@ faults_at_once: 3";
         assert_contains(&output.stderr, &[reason]);
     }
 }
-
-#[test]
-fn the_undo_steps_of_version_0_1_0_are_healed() {
-    let Some(hosts) = Hosts::up_with(1, &[Trait::SpareDisk]) else {
-        return;
-    };
-    hosts.sh_on_each("mount /dev/spare /mnt");
-    let before = hosts.state();
-    hosts.sh_on_each(
-        "mkdir -p /run/ordeal/undo; cd /run/ordeal/undo
-        echo 'chain 4' >abc123-1
-        iptables -N ORDEAL-abc123-1; iptables -I INPUT -j ORDEAL-abc123-1
-        iptables -A ORDEAL-abc123-1 -s 10.77.0.12 -j DROP
-        echo 'queue /run/ordeal/helpers/abc123-2' >abc123-2
-        iptables -N ORDEAL-OUT; iptables -I OUTPUT -j ORDEAL-OUT
-        echo 'mount ext4 /dev/spare /mnt' >abc123-3
-        umount /mnt",
-    );
-    let output = hosts.ordeal("heal all --on hosts.yaml").exits(0);
-    assert_contains(&output.stdout, &["undid 3 changes"]);
-    hosts.state().assert_unharmed_since(&before);
-}

@@ -23,7 +23,8 @@ const THEIR_FILES: &str = "mkdir -p /srv/data/sub; cd /srv/data
 
 /// A command of `ordeal cluster`, forced and confirmed.
 fn forced(hosts: &Hosts, line: &str) -> Command {
-    let line = format!("cluster {line} --system ./idle.yaml --force --on hosts.yaml");
+    let open = if line == "deploy" { " --insecure" } else { "" };
+    let line = format!("cluster {line}{open} --system ./idle.yaml --force --on hosts.yaml");
     let name = hosts.folder.path().file_name().expect("a name").display();
     let mut command = hosts.ordeal(&line);
     command.input(format!("{name}\n"));

@@ -141,8 +141,8 @@ fn a_manual_fault_ends_by_itself_and_leaves_nothing() {
 #[test]
 fn heal_continues_after_an_unreadable_journal() {
     let folder = Folder::new();
-    folder.write("store/first/journal.jsonl", "");
-    folder.write("store/second/journal.jsonl", "");
+    folder.write("store/first/journal.jsonl", "damaged\nlines\n");
+    folder.write("store/second/journal.jsonl", "damaged\nlines\n");
     let text = folder.ordeal("heal").exits(3).text();
     assert_eq!(text.matches("NOT HEALED").count(), 2, "{text}");
 }

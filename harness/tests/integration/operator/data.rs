@@ -253,7 +253,8 @@ operations: {read: {}}
     });
     kill(&mut run);
     let advice = advised(&lab.folder.ordeal("heal").exits(0).stdout);
-    let stopped = lab.folder.ordeal(&advice[0]).exits(0).stdout;
+    let mut stop = lab.folder.ordeal(&advice[0]);
+    let stopped = stop.input(format!("{}\n", lab.name)).exits(0).stdout;
     assert_contains(&stopped, &["n1: idle stopped"]);
 }
 

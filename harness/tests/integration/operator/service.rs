@@ -114,7 +114,7 @@ playbook copy quickstart copied
 playbook explain test.yaml
 playbook lint test.yaml
 playbook list
-playbook operations test.yaml
+playbook operations
 playbook schema
 recheck PASSED
 !replay PASSED

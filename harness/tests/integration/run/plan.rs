@@ -71,6 +71,7 @@ fn the_campaigns_run_every_playbook_that_can_run_unattended() {
     let left: Vec<&str> = left.iter().map(|it| it.name.as_str()).collect();
     // These have no fixed verdict, or need an operator, an hour or virtual machines.
     let exempt = ["canary/hunt", "membership/by-hand", "one-hour", "vagrant"];
+    let exempt = exempt.map(|name| format!("raft-node/{name}"));
     assert_eq!(left, exempt, "add new playbooks to their system's rows/");
 }
 

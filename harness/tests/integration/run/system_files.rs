@@ -83,7 +83,7 @@ roles:
     on: node.id == 2
     daemon:
       argv: [sh, -c, 'echo begun; test -e /run/helped && exec "$@"', sh, /var/lib/ordeal/bin/ordeal-node,
-             serve, --id=2, --data=/var/lib/ordeal/data, --cluster=two,
+             serve, --id=2, --found, --insecure-clients, --data=/var/lib/ordeal/data, --cluster=two,
              "--http={{ node.address }}:7000", --peer=127.0.0.1:7100,
              "--member=2=127.0.0.1:7100,{{ roles.raft[0].address }}:7000"]
       log: /var/log/ordeal-node.log

@@ -16,7 +16,7 @@ const EXPRESSIONS: &str = "again answer answers changing committed electors erro
 const TEMPLATES: &str = "address args authority body certificate data env files folder from headers key names package path ports \
     server-name to";
 /// Each is a command, a request, or a list of those.
-const COMMANDS: &str = "add add-learner argv chores command commands demote heal init install prepare promote readdress readmit \
+const COMMANDS: &str = "add add-learner argv check chores command commands demote heal init install prepare promote readdress readmit \
     remove replace restore save settle transfer verify";
 const SECTIONS: &str = "alarms backup build client commit daemon exec faults gauges health http members messages once operations \
     outcome raft ready request roles session state stored tls upload view";
