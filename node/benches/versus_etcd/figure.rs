@@ -10,7 +10,7 @@ use anyhow::Result;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-const CLIENTS_PER_CONNECTION: usize = 8;
+pub(crate) const CLIENTS_PER_CONNECTION: usize = 8;
 
 /// A protocol and the system that is measured with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -131,6 +131,6 @@ pub(crate) async fn connect_all<C>(
 }
 
 /// Distributes the clients over the connections.
-fn share_connections<C: Clone>(connections: &[C], clients: usize) -> Vec<C> {
+pub(crate) fn share_connections<C: Clone>(connections: &[C], clients: usize) -> Vec<C> {
     connections.iter().cycle().take(clients).cloned().collect()
 }

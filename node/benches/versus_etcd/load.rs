@@ -68,6 +68,19 @@ struct Shared {
 
 /// Runs the clients on this thread until the plan is complete.
 pub(crate) async fn run<C: Client + 'static>(clients: Vec<C>, plan: Plan) -> Result<Measured> {
+    let send = async move |client: &mut C, key, value: &[u8]| match plan.operation {
+        Operation::Put => client.put(key, value).await,
+        Operation::Get(mode) => client.get(key, mode).await,
+    };
+    run_with(clients, plan, send).await
+}
+
+/// Like [`run`], but `send` takes the place of the plan's operation. It gets a key and a value.
+pub(crate) async fn run_with<C: 'static>(
+    clients: Vec<C>,
+    plan: Plan,
+    send: impl AsyncFn(&mut C, u64, &[u8]) -> Result<Outcome> + Copy + 'static,
+) -> Result<Measured> {
     let origin = Instant::now();
     let shared = Rc::new(Shared {
         next: Cell::new(0),
@@ -81,7 +94,7 @@ pub(crate) async fn run<C: Client + 'static>(clients: Vec<C>, plan: Plan) -> Res
     let mut tasks = Vec::new();
     for (number, client) in clients.into_iter().enumerate() {
         let random = SmallRng::seed_from_u64(plan.seed ^ number as u64);
-        let task = run_client(client, plan, random, origin, Rc::clone(&shared));
+        let task = run_client(client, send, plan, random, origin, Rc::clone(&shared));
         tasks.push(local.spawn_local(task));
     }
     local.await;
@@ -91,8 +104,9 @@ pub(crate) async fn run<C: Client + 'static>(clients: Vec<C>, plan: Plan) -> Res
     Ok(shared.measured.borrow().clone())
 }
 
-async fn run_client<C: Client>(
+async fn run_client<C>(
     mut client: C,
+    send: impl AsyncFn(&mut C, u64, &[u8]) -> Result<Outcome>,
     plan: Plan,
     mut random: SmallRng,
     origin: Instant,
@@ -116,10 +130,7 @@ async fn run_client<C: Client>(
             return Ok(());
         }
         let key = random.random_range(0..plan.keys);
-        let outcome = match plan.operation {
-            Operation::Put => client.put(key, &value).await?,
-            Operation::Get(mode) => client.get(key, mode).await?,
-        };
+        let outcome = send(&mut client, key, &value).await?;
         let now = Instant::now();
         if due >= begin && now <= end + plan.measured {
             let mut measured = shared.measured.borrow_mut();

@@ -23,7 +23,7 @@ use anyhow::{Result, bail};
 use clap::{Args, Parser, Subcommand};
 use cluster::{Cluster, Recipe, System};
 use load::{Operation, Plan};
-use measurements::{comparisons, restart, scaling, scenarios};
+use measurements::{comparisons, grid, restart, scaling, scenarios};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -91,6 +91,12 @@ enum Verb {
         /// Measure only reads
         #[arg(long, conflicts_with = "puts_only")]
         reads_only: bool,
+    },
+    /// Measure every kind of request, compared with etcd
+    Grid {
+        /// Measure only these requests
+        #[arg(long, value_delimiter = ',')]
+        requests: Vec<grid::Request>,
     },
     /// Measure the effect of batching, pipelining, parallel append and asynchronous apply
     Switches,
@@ -188,7 +194,7 @@ async fn main() -> Result<()> {
     } = Cli::parse();
     if matches!(
         verb,
-        Verb::Compare { alone: false, .. } | Verb::Reads | Verb::Open { .. }
+        Verb::Compare { alone: false, .. } | Verb::Grid { .. } | Verb::Reads | Verb::Open { .. }
     ) {
         options.etcd = etcd_program::resolve(&options.etcd)?;
     }
@@ -217,6 +223,7 @@ async fn measure(options: &Options, verb: Verb) -> Result<()> {
             }
             Ok(())
         }
+        Verb::Grid { requests } => grid::run(options, &requests).await,
         Verb::Switches => comparisons::switches(options).await,
         Verb::Reads => comparisons::reads(options).await,
         Verb::Open { rate } => scenarios::open(options, rate).await,

@@ -1,7 +1,7 @@
 //! A client for the node with little overhead: HTTP/1.1 with one connection and one request at a
 //! time.
 
-use super::{Client, Outcome};
+use super::{Client, FullClient, Outcome, PAGE_LEN, TEXT};
 use anyhow::{Context, Result, bail};
 use std::io::Write;
 use std::net::SocketAddr;
@@ -58,6 +58,20 @@ impl Http {
         Outcome::Refused(format!("{status} {message}"))
     }
 
+    /// Sends JSON. Returns the outcome, and the offset of the body in `response`.
+    async fn post(&mut self, path: &str, body: &str) -> Result<(Outcome, usize)> {
+        self.request.clear();
+        let len = body.len();
+        write!(
+            self.request,
+            "POST {path} HTTP/1.1\r\nhost: node\r\ncontent-length: {len}\r\n\r\n"
+        )?;
+        match self.call(body.as_bytes()).await? {
+            (200, body) => Ok((Outcome::Done, body)),
+            (status, body) => Ok((self.refused(status, body), body)),
+        }
+    }
+
     pub(crate) async fn json(&mut self, path: &str) -> Result<serde_json::Value> {
         self.request.clear();
         write!(self.request, "GET {path} HTTP/1.1\r\nhost: node\r\n\r\n")?;
@@ -100,5 +114,46 @@ impl Client for Http {
             (200 | 404, _) => Ok(Outcome::Done),
             (status, body) => Ok(self.refused(status, body)),
         }
+    }
+}
+
+impl FullClient for Http {
+    async fn cas(&mut self, key: u64) -> Result<Outcome> {
+        let body = format!(r#"{{"expect":"{TEXT}","value":"{TEXT}"}}"#);
+        Ok(self.post(&format!("/kv/key{key:08}/cas"), &body).await?.0)
+    }
+
+    async fn transact(&mut self, key: u64) -> Result<Outcome> {
+        let [first, second] = [key, key + 1].map(|key| {
+            format!(r#"{{"f":"r","key":"key{key:08}"}},{{"f":"w","key":"key{key:08}","value":"{TEXT}"}}"#)
+        });
+        let body = format!(r#"{{"ops":[{first},{second}]}}"#);
+        Ok(self.post("/txn", &body).await?.0)
+    }
+
+    async fn page(&mut self, after: u64) -> Result<Outcome> {
+        self.request.clear();
+        write!(
+            self.request,
+            "GET /kv?after=key{after:08}&limit={PAGE_LEN} HTTP/1.1\r\nhost: node\r\n\r\n"
+        )?;
+        match self.call(b"").await? {
+            (200, _) => Ok(Outcome::Done),
+            (status, body) => Ok(self.refused(status, body)),
+        }
+    }
+
+    async fn lease(&mut self, id: u64) -> Result<Outcome> {
+        let acquire = r#"{"owner":"client","ttl_ms":60000}"#;
+        let (outcome, body) = self.post(&format!("/lease/{id}/acquire"), acquire).await?;
+        if outcome != Outcome::Done {
+            return Ok(outcome);
+        }
+        let held: serde_json::Value = serde_json::from_slice(&self.response[body..])?;
+        let release = format!(r#"{{"owner":"client","token":{}}}"#, held["token"]);
+        Ok(self
+            .post(&format!("/lease/{id}/release"), &release)
+            .await?
+            .0)
     }
 }

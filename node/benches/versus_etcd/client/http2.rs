@@ -13,6 +13,14 @@ use tokio::net::TcpStream;
 #[derive(Clone)]
 pub(crate) struct Http2(SendRequest<Bytes>);
 
+pub(super) struct Received {
+    status: u16,
+    /// The body.
+    pub(super) chunks: Vec<Bytes>,
+    /// The stream for the trailers.
+    pub(super) rest: RecvStream,
+}
+
 impl Http2 {
     pub(crate) async fn connect(address: SocketAddr) -> Result<Http2> {
         let stream = TcpStream::connect(address).await?;
@@ -29,13 +37,8 @@ impl Http2 {
         Ok(Http2(send))
     }
 
-    /// Sends a request and discards the response's body. Returns the status, and the stream for
-    /// its trailers.
-    pub(super) async fn call(
-        &self,
-        request: Request<()>,
-        body: Bytes,
-    ) -> Result<(u16, RecvStream)> {
+    /// Sends a request, and reads the body of its response.
+    pub(super) async fn call(&self, request: Request<()>, body: Bytes) -> Result<Received> {
         let mut send = self.0.clone().ready().await?;
         let (response, mut stream) = send.send_request(request, body.is_empty())?;
         if !body.is_empty() {
@@ -44,10 +47,17 @@ impl Http2 {
         let response = response.await?;
         let status = response.status().as_u16();
         let mut response = response.into_body();
+        let mut chunks = Vec::new();
         while let Some(data) = response.data().await {
-            response.flow_control().release_capacity(data?.len())?;
+            let data = data?;
+            response.flow_control().release_capacity(data.len())?;
+            chunks.push(data);
         }
-        Ok((status, response))
+        Ok(Received {
+            status,
+            chunks,
+            rest: response,
+        })
     }
 }
 
@@ -55,7 +65,7 @@ impl Client for Http2 {
     async fn put(&mut self, key: u64, value: &[u8]) -> Result<Outcome> {
         let request = Request::put(format!("http://node/kv/key{key:08}")).body(())?;
         let body = Bytes::copy_from_slice(value);
-        Ok(match self.call(request, body).await?.0 {
+        Ok(match self.call(request, body).await?.status {
             200 => Outcome::Done,
             status => Outcome::Refused(status.to_string()),
         })
@@ -65,7 +75,7 @@ impl Client for Http2 {
         let request = Request::get(format!("http://node/kv/key{key:08}?read={mode}"))
             .header("accept", "application/octet-stream")
             .body(())?;
-        Ok(match self.call(request, Bytes::new()).await?.0 {
+        Ok(match self.call(request, Bytes::new()).await?.status {
             200 | 404 => Outcome::Done,
             status => Outcome::Refused(status.to_string()),
         })

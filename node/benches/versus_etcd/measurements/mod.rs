@@ -1,6 +1,7 @@
 //! The measurements behind the subcommands.
 
 pub(crate) mod comparisons;
+pub(crate) mod grid;
 pub(crate) mod restart;
 pub(crate) mod scaling;
 pub(crate) mod scenarios;
