@@ -25,6 +25,14 @@ use applying::Applying;
 use log::Log;
 use writes::Writes;
 
+/// The last message from a leader.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LeaderContact {
+    pub(crate) leader: NodeId,
+    pub(crate) term: Term,
+    pub(crate) tick: u64,
+}
+
 /// The part of a node that does not depend on its role.
 #[derive(Debug)]
 pub(crate) struct Core {
@@ -51,6 +59,7 @@ pub(crate) struct Core {
     initial_election_ticks_min: u32,
     /// Until this tick the node votes for nobody else, because it heard from a leader.
     pub(crate) sticky_until: u64,
+    pub(crate) leader_contact: Option<LeaderContact>,
     /// The node has campaigned since it last led or heard from a leader.
     pub(crate) campaigned: bool,
     /// On the leader: size of the uncommitted entries.
@@ -110,6 +119,7 @@ impl Core {
                 Some(_) => u64::from(config.election_ticks_min),
                 None => 0,
             },
+            leader_contact: None,
             campaigned: false,
             uncommitted_bytes: 0,
             pending: Ready::default(),

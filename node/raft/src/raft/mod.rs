@@ -1,5 +1,6 @@
 //! The public interface of a node, and the rules that apply in every role.
 
+mod late_heartbeats;
 mod sleep;
 pub(crate) mod status;
 mod transitions;
@@ -220,20 +221,6 @@ impl Raft {
     pub fn snapshot_sent(&mut self, to: NodeId, sent: Option<&SnapshotMeta>) {
         if let Role::Leader(leader) = &mut self.role {
             leader.snapshot_sent(to, sent.map(|meta| meta.index));
-        }
-    }
-
-    /// Reports that a long message from a peer is still arriving. Call it about once per heartbeat
-    /// interval while that lasts.
-    ///
-    /// A queue in the network can hold heartbeats back even if they have a connection of their own.
-    /// So if the peer is the leader, this counts as a sign of life, for up to ten election timeouts.
-    pub fn receiving_from(&mut self, peer: NodeId) {
-        if let Role::Follower(follower) = &mut self.role
-            && follower.leader == Some(peer)
-            && !self.core.asleep
-        {
-            follower.receiving_from_leader(&mut self.core, peer);
         }
     }
 

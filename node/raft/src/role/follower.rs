@@ -4,22 +4,16 @@
 use super::{Campaign, Next};
 use crate::bugs::Bug;
 use crate::config::Priority;
-use crate::core::Core;
+use crate::core::{Core, LeaderContact};
 use crate::entry::{Index, NodeId};
 use crate::message::Body;
 use crate::read::ReadId;
-
-/// A follower waits for late heartbeats for at most this many minimum election timeouts. The data that
-/// delays them may belong to other groups, and come from a node that no longer leads this one.
-const LATE_TIMEOUTS_MAX: u64 = 10;
 
 #[derive(Debug)]
 pub(crate) struct Follower {
     pub(crate) leader: Option<NodeId>,
     /// The tick at which the election timeout expires.
     pub(crate) election_deadline: u64,
-    /// The tick of the last message from the leader.
-    heard_at: u64,
     pub(crate) reads: FollowerReads,
 }
 
@@ -28,7 +22,6 @@ impl Follower {
         Follower {
             leader,
             election_deadline: core.election_deadline(),
-            heard_at: core.now,
             reads: FollowerReads::default(),
         }
     }
@@ -39,21 +32,13 @@ impl Follower {
     }
 
     fn heard_from_leader(&mut self, core: &mut Core) {
-        self.heard_at = core.now;
+        core.leader_contact = self.leader.map(|leader| LeaderContact {
+            leader,
+            term: core.term(),
+            tick: core.now,
+        });
         core.heard_from_leader();
         self.restart_timeout(core);
-    }
-
-    /// See [`Raft::receiving_from`](crate::Raft::receiving_from).
-    pub(crate) fn receiving_from_leader(&mut self, core: &mut Core, leader: NodeId) {
-        let late_from = 2 * u64::from(core.config.heartbeat_ticks);
-        let late_until = LATE_TIMEOUTS_MAX * u64::from(core.config.election_ticks_min);
-        if (late_from..late_until).contains(&(core.now - self.heard_at)) {
-            core.heard_from_leader();
-            self.restart_timeout(core);
-            // Round 0 confirms no read and no lease, but shows the leader that it still has a follower.
-            core.send(leader, Body::HeartbeatReply { round: 0 });
-        }
     }
 
     pub(crate) fn tick(&mut self, core: &mut Core) -> Next {
