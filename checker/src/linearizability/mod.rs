@@ -23,6 +23,7 @@
 //! | set | nothing is removed, or each element can be checked by itself |
 //! | append-only log | the offset of each append is known |
 //! | key-value store | it is known which operation wrote each part of a string |
+//! | lease | always |
 //! | counter | all amounts are equal, or an answer is out of bounds |
 //!
 //! # Proofs

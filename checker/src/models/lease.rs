@@ -23,7 +23,7 @@ pub const MODEL: Model = Model {
             .takes(TOKEN)
             .refusable(Refusal::Fails("refused")),
     ],
-    check: |history, options| linearizability::check_objects(&Lease, history, options),
+    check: |history, options| linearizability::check_with_fast_path(&Lease, history, options),
     ..Model::DEFAULT
 };
 

@@ -10,6 +10,7 @@
 
 mod counter;
 mod kv;
+mod lease;
 mod log;
 mod queue;
 mod set;
