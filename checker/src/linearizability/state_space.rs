@@ -75,6 +75,11 @@ pub(crate) trait StateSpace {
         self.effect(class) == Effect::Overwrites
     }
 
+    /// True if an operation of this class is impossible in this state, and stays so whatever else takes effect.
+    fn is_too_late(&self, _state: u32, _class: u32) -> bool {
+        false
+    }
+
     /// See [`Specification::anomaly`].
     fn anomaly(&self, class: u32) -> Option<&'static str>;
 
@@ -261,6 +266,8 @@ pub(crate) struct NumberedStates<'a, M: Specification> {
     /// The operation of each class.
     ops: Cow<'a, [M::Op]>,
     effects: Vec<Effect>,
+    /// See [`Specification::only_advances`].
+    only_advances: bool,
     states: Vec<M::State>,
     /// Memory that the states hold on the heap.
     heap_bytes: usize,
@@ -283,6 +290,7 @@ impl<'a, M: Specification> NumberedStates<'a, M> {
         let mut space = NumberedStates {
             model,
             effects: ops.iter().map(|op| model.effect(op)).collect(),
+            only_advances: ops.iter().all(|op| model.only_advances(op)),
             ops,
             states: Vec::new(),
             heap_bytes: 0,
@@ -346,6 +354,11 @@ impl<M: Specification> StateSpace for NumberedStates<'_, M> {
 
     fn resets(&self, class: u32) -> bool {
         self.model.resets(&self.ops[class as usize])
+    }
+
+    fn is_too_late(&self, state: u32, class: u32) -> bool {
+        let (state, op) = (&self.states[state as usize], &self.ops[class as usize]);
+        self.only_advances && self.model.is_too_late(state, op)
     }
 
     fn anomaly(&self, class: u32) -> Option<&'static str> {

@@ -84,6 +84,15 @@ impl Specification for Counter {
         op.answer().is_none_or(|answer| answer == *state)
     }
 
+    fn only_advances(&self, op: &CounterOp) -> bool {
+        op.amount() >= 0
+    }
+
+    fn is_too_late(&self, state: &i128, op: &CounterOp) -> bool {
+        op.answer()
+            .is_some_and(|answer| answer < state + op.amount())
+    }
+
     fn anomaly(&self, _op: &CounterOp) -> Option<&'static str> {
         Some("lost-update")
     }

@@ -148,6 +148,17 @@ pub trait Specification: Send + Sync {
         self.effect(op) == Effect::Overwrites
     }
 
+    /// True if the operation never takes the state back, as adding a positive amount to a counter does not.
+    /// If that holds for all operations on an object, the search uses [`Self::is_too_late`].
+    fn only_advances(&self, _op: &Self::Op) -> bool {
+        false
+    }
+
+    /// True if the operation can return its answer neither in this state, nor in any that advances from it.
+    fn is_too_late(&self, _state: &Self::State, _op: &Self::Op) -> bool {
+        false
+    }
+
     /// The name of the anomaly if this update succeeded although an earlier operation had made it
     /// impossible, such as `lost-update`.
     fn anomaly(&self, _op: &Self::Op) -> Option<&'static str> {

@@ -26,6 +26,9 @@ use crate::linearizability::state_space::TimedOp;
 use crate::objects::counter::{Counter, CounterOp};
 use crate::sort::Sort;
 
+/// A proof of this many operations is short enough to read.
+const SHORT_PROOF: usize = 10;
+
 impl FastPath<CounterOp> for Counter {
     fn decide(&self, operations: &[TimedOp], ops: &[CounterOp], _meter: &mut Meter<'_>) -> Outcome {
         let history = History {
@@ -33,10 +36,22 @@ impl FastPath<CounterOp> for Counter {
             operations,
             ops,
         };
-        if let Some(contradiction) = history.out_of_bounds() {
-            return Err(contradiction.into());
+        let has_subtractions = ops.iter().any(|op| op.amount() < 0);
+        if let Some(bounds) = history.out_of_bounds() {
+            // The bounds need every addition since the start. An earlier answer can stand for them all.
+            let is_long = bounds.operations.len() > SHORT_PROOF && !has_subtractions;
+            let shorter = is_long.then(|| history.decreases()).flatten();
+            let shorter = shorter.filter(|it| {
+                it.operations
+                    .iter()
+                    .any(|it| bounds.operations.contains(it))
+            });
+            let name = bounds.name;
+            return Err(shorter
+                .map_or(bounds, |it| Contradiction { name, ..it })
+                .into());
         }
-        if ops.iter().any(|op| op.amount() < 0) {
+        if has_subtractions {
             return Err(NoOrder::Undecided);
         }
         let contradiction = history.decreases().or_else(|| history.overlaps());

@@ -28,7 +28,7 @@ impl<S: StateSpace + ?Sized, const N: usize> Search<'_, S, N> {
                 Effect::Overwrites => !self.now.must_use_state && self.is_needed(after),
                 Effect::Updates => true,
             };
-            if is_useful {
+            if is_useful && !self.strands_another(after, Some(class)) {
                 let rank = self.rank(after, target) + 3 + u8::from(effect == Effect::Updates);
                 let operation = self.open.first[class as usize];
                 self.candidates.push((rank, Move::Take(operation)));
@@ -47,13 +47,24 @@ impl<S: StateSpace + ?Sized, const N: usize> Search<'_, S, N> {
             };
             // A write of the same value may still hide others.
             let matters = after != self.now.state || (self.open.has_unhidden && overwrites);
-            if matters && self.is_needed(after) {
+            if matters && self.is_needed(after) && !self.strands_another(after, None) {
                 let rank = self.rank(after, target);
                 self.candidates.push((rank, Move::TakeUnknown(class)));
             }
         }
         self.add_returning(returning);
         self.candidates[start..].sort_by_key(|&(rank, _)| rank);
+    }
+
+    /// True if an open operation can never take effect after a move that leaves this state. `taken` is the class of
+    /// the open operation that makes the move.
+    fn strands_another(&self, state: u32, taken: Option<u32>) -> bool {
+        let mut others = self
+            .open
+            .classes
+            .iter()
+            .filter(|class| Some(**class) != taken);
+        others.any(|&class| self.space.is_too_late(state, class))
     }
 
     /// Prefers states in which the returning operation can take effect because of the state.
@@ -65,8 +76,11 @@ impl<S: StateSpace + ?Sized, const N: usize> Search<'_, S, N> {
     fn add_returning(&mut self, returning: u32) {
         let class = self.class(returning);
         match self.effect(class) {
-            Effect::Updates if self.space.step(self.now.state, class).is_some() => {
-                self.candidates.push((TAKE, Move::Take(returning)));
+            Effect::Updates => {
+                let after = self.space.step(self.now.state, class);
+                if after.is_some_and(|after| !self.strands_another(after, Some(class))) {
+                    self.candidates.push((TAKE, Move::Take(returning)));
+                }
             }
             Effect::Overwrites if !self.now.must_use_state => {
                 let can_hide = self.operations[returning as usize].invoke < self.now.overwritten;

@@ -27,6 +27,9 @@
 //! So a write, or an operation of unknown outcome, takes effect only when it returns or right
 //! before an operation that needs the state that it leaves.
 //!
+//! If the state only advances, as that of a counter without subtractions does, no move is tried that would
+//! overshoot the answer of an open operation.
+//!
 //! **Complexity.** The problem is NP-complete (Gibbons and Korach, 1997): the number of
 //! configurations can grow exponentially with the number of operations that overlap. The budget
 //! limits the search.
