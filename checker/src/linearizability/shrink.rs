@@ -37,6 +37,9 @@ const SHORT: usize = 8;
 /// The time for a proof without a cut, which is easier to follow.
 const UNCUT_TIME: Duration = Duration::from_secs(1);
 
+/// Such a proof is only sought among this many operations. Halving more takes far longer than the check.
+const UNCUT_MAX: usize = 200;
+
 /// The operations that remain, each with its number. Those that were weakened have no return.
 pub(crate) type Core = Vec<(u32, TimedOp)>;
 
@@ -59,7 +62,11 @@ pub(crate) fn shrink_and_cut(
     tracker: &BudgetTracker,
 ) -> (Core, Option<TimedOp>) {
     let core = first_core(space, operations, near, tracker);
-    let core = halve(space, core, None, &tracker.with_timeout(UNCUT_TIME));
+    let core = if core.len() <= UNCUT_MAX {
+        halve(space, core, None, &tracker.with_timeout(UNCUT_TIME))
+    } else {
+        core
+    };
     let is_long = core.len() > SHORT;
     let cut = is_long.then(|| latest_cut(space, operations, &core, tracker));
     let Some((reset, later)) = cut.flatten() else {
