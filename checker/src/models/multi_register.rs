@@ -1,13 +1,20 @@
 //! Linearizable registers that are read and written together.
 
+use std::time::Instant;
+
+use hashbrown::HashSet;
 use serde_json::Value;
 
-use super::{Model, Operation, Setting};
+use super::{Model, Operation, Setting, rw_register};
+use crate::history::{History, Process, Type};
 use crate::linearizability;
 use crate::model::InitialHint;
-use crate::model::operation::{Format, is_transaction_of};
+use crate::model::operation::{Format, is_transaction_of, list};
+use crate::model::options::Options;
 use crate::model::survey::Survey;
 use crate::objects::multi_register::MultiRegister;
+use crate::report::{Report, Verdict};
+use crate::transactions::{self, Data, Expect, Level};
 
 /// `txn` is a list of reads and writes that take effect at once.
 pub const MODEL: Model = Model {
@@ -17,11 +24,7 @@ pub const MODEL: Model = Model {
     settings: &[Setting::Initial(INITIAL)],
     spans_keys: true,
     initial_hint: InitialHint::ByKey,
-    check: |history, options| {
-        let registers = registers(&options.initial);
-        let report = linearizability::check_objects(&registers, history, options)?;
-        Ok(Survey::of(history, MODEL)?.apply(report))
-    },
+    check,
     ..Model::DEFAULT
 };
 
@@ -35,6 +38,83 @@ const INITIAL: Format = Format::any(
     "one value for all keys, or an object with the value of each",
     r#"{"x": 0, "y": 1}"#,
 );
+
+/// The search decides a shorter history quickly, and its proofs show the states.
+const LONG_OPS: usize = 2_000;
+
+fn check(history: &History, options: &Options) -> Result<Report, String> {
+    let started = Instant::now();
+    if let Some(report) = as_transactions(history, options) {
+        return Ok(report);
+    }
+    let registers = registers(&options.initial);
+    let report =
+        linearizability::check_objects(&registers, history, &options.remaining_since(started))?;
+    Ok(Survey::of(history, MODEL)?.apply(report))
+}
+
+/// Linearizability of all registers together is strict serializability. If each read names the write that it has
+/// seen, the engine for transactions decides that far sooner. None if it does not apply, or has no verdict.
+fn as_transactions(history: &History, options: &Options) -> Option<Report> {
+    if history.len() < LONG_OPS || options.certify || repeats_values(history) {
+        return None;
+    }
+    let renamed = with_short_steps(history)?;
+    let mut options = options.with_model(rw_register::MODEL);
+    options.transactions = Expect {
+        level: Level::StrictSerializable,
+        ..Expect::default()
+    };
+    options.budget.time /= 2;
+
+    let mut report = transactions::check(&renamed, &options, Data::Registers);
+    match report.verdict {
+        Verdict::Valid => Some(Report {
+            figures: report.figures,
+            ..Report::new(MODEL.name, Verdict::Valid)
+        }),
+        Verdict::Invalid => {
+            let note = "multi-register is the same as rw-register at the level strict-serializable, which has found this";
+            report.notes.push(note.into());
+            Some(report)
+        }
+        Verdict::Unknown => None,
+    }
+}
+
+/// True if the first transactions write some value to a key twice.
+fn repeats_values(history: &History) -> bool {
+    let mut written = HashSet::new();
+    history.rows_of(Type::Invoke).take(LONG_OPS).any(|row| {
+        let steps = history.value_at(row);
+        let mut writes = list(&steps)
+            .iter()
+            .filter(|step| step[0] == "write" || step[0] == "w");
+        writes.any(|step| !written.insert(step.to_string()))
+    })
+}
+
+/// The history with the steps `r` and `w`. None if it has anything but such transactions.
+fn with_short_steps(history: &History) -> Option<History> {
+    let mut renamed = history.derived();
+    for (row, op) in history.rows().enumerate() {
+        if op.process == Process::Nemesis
+            || (op.value.is_null() && matches!(op.type_, Type::Fail | Type::Info))
+        {
+            continue;
+        }
+        let mut steps = history.value_at(row);
+        (op.f == "txn" && STEPS.accepts(&steps)).then_some(())?;
+        for step in steps.as_array_mut()? {
+            let Value::String(name) = step.get_mut(0)? else {
+                return None;
+            };
+            name.truncate(1);
+        }
+        renamed.replace_value(row, &steps);
+    }
+    Some(renamed)
+}
 
 fn registers(initial: &Value) -> MultiRegister {
     let mut registers = MultiRegister::default();

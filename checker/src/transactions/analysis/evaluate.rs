@@ -4,6 +4,7 @@
 use hashbrown::HashSet;
 
 use super::level_status::{Analysis, Facts, LevelStatus, violated_by_cycles};
+use super::weak_levels::TRANSACTIONS_MIN;
 use crate::budget::{BudgetTracker, Exhausted, Meter};
 use crate::model::options::{Assume, Level};
 use crate::transactions::anomaly::{Anomaly, AnomalyKind, Evidence, ExtraOrder, Shape};
@@ -246,6 +247,11 @@ impl Evaluator<'_> {
         }
         let mut levels = SEARCHABLE.to_vec();
         levels.retain(|&level| strongest.implies(level));
+        // In a long history, the levels that nobody has asked for would take many times as long as the verdict.
+        let is_violated = self.analysis.status(self.goal.level) == LevelStatus::Violated;
+        if is_violated && table.len() >= TRANSACTIONS_MIN {
+            levels.retain(|&level| level == self.goal.level);
+        }
         let mut effort = Effort::first(table);
         while !levels.is_empty() {
             levels.retain(|&level| {
