@@ -1,10 +1,13 @@
 //! Jepsen's format: op maps in EDN, one after another or in a vector.
 
 use std::io::Write;
+use std::ops::Range;
 
 use serde_json::{Map, Value};
 
+use super::edn_lines::{LineScanner, scan_piece};
 use super::fields::{Lines, Names, Records};
+use super::pieces::{self, PIECE_BYTES};
 use crate::budget::Limits;
 use crate::history::{History, Mapping, Process, ReadError, Type, name};
 use crate::sort::Sort;
@@ -13,31 +16,144 @@ use crate::sort::Sort;
 pub(super) const DEPTH_MAX: u32 = 126;
 
 pub(crate) fn read(text: &[u8], limits: Limits, mapping: &Mapping) -> Result<History, ReadError> {
-    let mut parser = Parser {
-        text,
-        at: 0,
-        limits,
-    };
-    let (mut history, mut records) = (History::new(), Records::new(mapping));
-    let mut lines = Lines::default();
-    while parser.skip_blanks(0)? {
-        let from = parser.at;
-        let many = matches!(parser.text[parser.at], b'[' | b'(');
-        if many {
-            parser.at += 1;
-            while parser.skip_blanks(0)? && !matches!(parser.text[parser.at], b']' | b')') {
-                parser.op(&mut records, &mut lines, &mut history)?;
-            }
-            if parser.at >= parser.text.len() {
-                return Err(parser.unclosed(from, "the end of this list of ops"));
-            }
-            parser.at += 1;
-        } else {
-            parser.op(&mut records, &mut lines, &mut history)?;
+    read_in_pieces(Reader::new(text, limits, mapping), PIECE_BYTES)
+}
+
+fn read_in_pieces(mut reader: Reader<'_>, piece_bytes: usize) -> Result<History, ReadError> {
+    let text = reader.parser.text;
+    let batch_bytes = pieces::batch_bytes() / PIECE_BYTES * piece_bytes;
+
+    // The first op shows whether the fields are Jepsen's.
+    let mut start = 0;
+    while start < text.len() && !reader.records.are_mapped() {
+        let beyond = text.get(start + batch_bytes..).unwrap_or_default();
+        let end =
+            memchr::memchr(b'\n', beyond).map_or(text.len(), |at| start + batch_bytes + at + 1);
+        pieces::read(
+            &text[start..end],
+            piece_bytes,
+            scan_piece,
+            |piece, scanned| {
+                if let Some((part, length)) = scanned {
+                    reader.append(&part, start..start + length)?;
+                }
+                start += piece.len();
+                reader.read_until(start)
+            },
+        )?;
+    }
+    reader.read_until(text.len())?;
+    reader.finish()
+}
+
+/// Reads the ops of a text, which may be in lists.
+struct Reader<'a> {
+    parser: Parser<'a>,
+    /// Where the list of ops begins that the parser is in.
+    open_list: Option<usize>,
+    /// None if the parser takes every op, as in tests of the scanner.
+    scanner: Option<LineScanner>,
+    /// The end of the last line that the scanner was tried on. It is not tried on the rest of a line.
+    scanned_until: usize,
+    records: Records,
+    lines: Lines,
+    history: History,
+}
+
+impl<'a> Reader<'a> {
+    fn new(text: &'a [u8], limits: Limits, mapping: &Mapping) -> Self {
+        Reader {
+            parser: Parser {
+                text,
+                at: 0,
+                limits,
+            },
+            open_list: None,
+            scanner: Some(LineScanner::default()),
+            scanned_until: 0,
+            records: Records::new(mapping),
+            lines: Lines::default(),
+            history: History::new(),
         }
     }
-    records.finish(&mut history)?;
-    Ok(history)
+
+    /// Reads the ops that begin before a position.
+    fn read_until(&mut self, end: usize) -> Result<(), ReadError> {
+        while self.parser.skip_blanks(0)? && self.parser.at < end {
+            let at = self.parser.at;
+            match (self.parser.text[at], self.open_list) {
+                (b'[' | b'(', None) => self.open_list = Some(at),
+                (b']' | b')', Some(_)) => self.open_list = None,
+                _ => {
+                    self.read_op()?;
+                    continue;
+                }
+            }
+            self.parser.at += 1;
+        }
+        Ok(())
+    }
+
+    fn read_op(&mut self) -> Result<(), ReadError> {
+        let (text, from) = (self.parser.text, self.parser.at);
+        let line = self.lines.at(text, from);
+        if self.scan_op(line).is_some() {
+            return Ok(self.parser.limits.tick()?);
+        }
+        let form = self.parser.form(0)?;
+        let pushed = self
+            .records
+            .push(&mut self.history, form, Names::Keywords, Some(line));
+        pushed.map_err(|error| error.at(text, from))
+    }
+
+    fn may_scan(&self) -> bool {
+        self.scanner.is_some() && self.records.count > 0 && !self.records.are_mapped()
+    }
+
+    /// Reads the rest of the line if that is ordinary.
+    fn scan_op(&mut self, line: u64) -> Option<()> {
+        let (text, from) = (self.parser.text, self.parser.at);
+        (self.may_scan() && from >= self.scanned_until).then_some(())?;
+        self.scanned_until =
+            memchr::memchr(b'\n', &text[from..]).map_or(text.len(), |at| from + at);
+
+        let next = Some(self.records.count);
+        let has_time = self.scanner.as_mut()?.scan(
+            &text[from..self.scanned_until],
+            next,
+            &mut self.history,
+        )?;
+        self.parser.at = self.scanned_until;
+        self.records.count += 1;
+        self.history.end_line(line);
+        if !has_time {
+            self.records.clock.add_untimed(self.history.len() - 1);
+        }
+        Some(())
+    }
+
+    /// Takes the ops that another thread has scanned in some lines, unless a form of earlier lines reaches into those.
+    fn append(&mut self, part: &History, lines: Range<usize>) -> Result<(), ReadError> {
+        let text = self.parser.text;
+        let is_next = text
+            .get(lines.start..self.parser.at)
+            .is_some_and(|it| it.trim_ascii().is_empty());
+        if self.may_scan() && is_next && !part.is_empty() && self.history.append(part).is_some() {
+            self.history.end_lines(self.lines.at(text, self.parser.at));
+            self.records.count += part.len() as u64;
+            self.parser.at = lines.end;
+        }
+        Ok(self.parser.limits.check()?)
+    }
+
+    fn finish(mut self) -> Result<History, ReadError> {
+        if let Some(from) = self.open_list {
+            return Err(self.parser.unclosed(from, "the end of this list of ops"));
+        }
+        self.records.finish(&mut self.history)?;
+        Ok(self.history)
+    }
 }
 
 /// The first value of a text, and the text after it. Null for an empty text.
@@ -68,19 +184,6 @@ struct Parser<'a> {
 }
 
 impl<'a> Parser<'a> {
-    fn op(
-        &mut self,
-        records: &mut Records,
-        lines: &mut Lines,
-        history: &mut History,
-    ) -> Result<(), ReadError> {
-        let from = self.at;
-        let line = lines.at(self.text, from);
-        records
-            .push(history, self.form(0)?, Names::Keywords, Some(line))
-            .map_err(|error| error.at(self.text, from))
-    }
-
     fn error(&self, at: usize, expected: &str, found: &str) -> ReadError {
         ReadError::at(self.text, at, expected, found)
     }
@@ -418,5 +521,76 @@ fn write_value(value: &Value, output: &mut impl Write) -> std::io::Result<()> {
             output.write_all(b"}")
         }
         scalar => Ok(serde_json::to_writer(output, scalar)?),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::seq::IndexedRandom;
+    use rand::{RngExt, SeedableRng};
+    use rand_chacha::ChaCha8Rng;
+
+    use super::*;
+
+    const USUAL: &str =
+        r#"nil|3|-4|:a|"b c"|true|[1 2]|[[:r :x nil] [:append 1 [2, 3]]]|[]|[[] []]"#;
+    const RARE: &str = "-0|007|1.5|1N|1/2|null|{:a 1}|#{2 1}|(1)|\"a\\\"b\"|\"é\"|:|-|a|[1|1]|1 2|#_ 1 2|1 ; c\n|[1\"a\"]|\
+                        \"a\n{:index 1, :time 1, :process 0, :type :ok, :f :f}\"|[1\n2]|1 :value 2|1 :other 2|99999999999999999999";
+
+    fn line(number: u32, random: &mut ChaCha8Rng) -> String {
+        let values = if random.random_ratio(1, 25) {
+            RARE
+        } else {
+            USUAL
+        };
+        let value = *values
+            .split('|')
+            .collect::<Vec<_>>()
+            .choose(random)
+            .unwrap();
+        let head = match random.random_range(0..20) {
+            0 => "{".to_owned(),
+            1 => format!(" #jepsen.history.Op{{:index {number}, :time {number}, "),
+            _ => format!("{{:index {number}, :time {number}, "),
+        };
+        let (process, f) = (
+            ["0", "1", ":nemesis"].choose(random).unwrap(),
+            ["read", "txn"].choose(random).unwrap(),
+        );
+        let end = ["\n", "\n", "\n", "\r\n", "\n\n", " "]
+            .choose(random)
+            .unwrap();
+        format!("{head}:type :ok, :process {process}, :f :{f}, :value {value}}}{end}")
+    }
+
+    #[test]
+    fn scanned_lines_give_the_ops_and_the_errors_of_the_parser() {
+        let mut outcomes = [0, 0];
+        for seed in 0..500 {
+            let mut random = ChaCha8Rng::seed_from_u64(seed);
+            let lines: String = (0..40).map(|it| line(it, &mut random)).collect();
+            let text = if seed % 2 == 0 {
+                lines
+            } else {
+                format!("[{lines}]")
+            };
+            let read = |scanner, piece_bytes| {
+                let reader = Reader::new(text.as_bytes(), Limits::default(), &Mapping::default());
+                let history = read_in_pieces(Reader { scanner, ..reader }, piece_bytes)
+                    .map_err(|it| it.to_string())?;
+                let places = (0..history.len()).map(|row| history.place(row));
+                Ok::<_, String>(history.ops().zip(places).collect::<Vec<_>>())
+            };
+
+            let expected = read(None, text.len());
+            let piece_bytes = random.random_range(1..900);
+            assert_eq!(
+                read(Some(LineScanner::default()), piece_bytes),
+                expected,
+                "seed {seed}"
+            );
+            outcomes[usize::from(expected.is_ok())] += 1;
+        }
+        assert!(outcomes.iter().all(|count| *count > 50), "{outcomes:?}");
     }
 }

@@ -7,6 +7,7 @@ pub(crate) mod blocks;
 pub(super) mod cobra;
 mod dbcop;
 pub(super) mod edn;
+mod edn_lines;
 pub(super) mod etcd;
 mod fields;
 mod fressian;
