@@ -9,6 +9,7 @@ use super::edn_lines::{LineScanner, scan_piece};
 use super::fields::{Lines, Names, Records};
 use super::pieces::{self, PIECE_BYTES};
 use crate::budget::Limits;
+use crate::history::steps::is_transaction;
 use crate::history::{History, Mapping, Process, ReadError, Type, name};
 use crate::sort::Sort;
 
@@ -463,9 +464,13 @@ pub(crate) fn write(history: &History, mut output: impl Write) -> std::io::Resul
         write_name(&op.f, &mut output)?;
         output.write_all(b", :value ")?;
         if op.key.is_null() {
-            write_value(&op.value, &mut output)?;
+            write_steps_or_value(&op.f, &op.value, &mut output)?;
         } else {
-            write_value(&Value::Array(vec![op.key, op.value]), &mut output)?;
+            output.write_all(b"[")?;
+            write_value(&op.key, &mut output)?;
+            output.write_all(b" ")?;
+            write_steps_or_value(&op.f, &op.value, &mut output)?;
+            output.write_all(b"]")?;
         }
         for (field, text) in [("error", op.error), ("node", op.node)] {
             if let Some(text) = text {
@@ -493,6 +498,25 @@ fn write_name(name: &str, output: &mut impl Write) -> std::io::Result<()> {
         return write!(output, ":{name}");
     }
     Ok(serde_json::to_writer(output, name)?)
+}
+
+/// Elle and Jepsen know the steps of a transaction only by their keywords, such as `:append`.
+fn write_steps_or_value(f: &str, value: &Value, output: &mut impl Write) -> std::io::Result<()> {
+    let has_steps = ["txn", "send", "poll"].contains(&f) && is_transaction(value);
+    let Some(steps) = value.as_array().filter(|_| has_steps) else {
+        return write_value(value, output);
+    };
+
+    for (number, step) in steps.iter().enumerate() {
+        output.write_all(if number == 0 { b"[[" } else { b" [" })?;
+        write_name(step[0].as_str().unwrap_or_default(), output)?;
+        for item in step.as_array().into_iter().flatten().skip(1) {
+            output.write_all(b" ")?;
+            write_value(item, output)?;
+        }
+        output.write_all(b"]")?;
+    }
+    output.write_all(b"]")
 }
 
 fn write_value(value: &Value, output: &mut impl Write) -> std::io::Result<()> {
