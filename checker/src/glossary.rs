@@ -89,6 +89,7 @@ const NAMES: &[(&str, &str, Kind)] = &[
         Reordering,
     ),
     ("pram-violation", "PRAM violation", Other),
+    ("decreased", "ID went back", Reordering),
     ("token-order", "fencing token out of order", Reordering),
     ("poll-skip", "skipped record", Other),
     ("int-poll-skip", "skipped record", Other),

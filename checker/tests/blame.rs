@@ -311,6 +311,7 @@ const CALLS: &str = "\
     eventual-register | write @, delete, read → <
     eventual-set | add @, remove <, read → [<]
     unique-ids | generate → @, generate → <
+    increasing-ids | generate → @, generate → <
     bank | read → {:a # :b #}, read → {:a 1 :b 3}, read → {:a 2 :b 2}
     long-fork | txn [[:w # 1]], txn [[:r 1 1] [:r 2 nil]], txn [[:r 1 nil] [:r 2 1]]
     monotonic | write @, read → <

@@ -22,10 +22,12 @@ mod formats;
 mod generated;
 mod large;
 mod named_levels;
+mod open_questions;
 mod proofs;
 mod random;
 mod recorded;
 mod references;
+mod slow_corners;
 mod styles;
 
 use ordeal_checker::history::{Format, History, Op, ReadError, ReadOptions, read};

@@ -31,6 +31,14 @@ pub(crate) enum Subject {
     Conditions,
     /// A copy lacks the values of this unknown field, which may be the keys or the answers.
     Lost(String),
+    /// The file ends in the middle of an op. A violation stands without the rest, but `valid` does not.
+    End,
+    /// The field of the times and that of the durations, neither of which has a unit.
+    Units(String, String),
+    /// The values look like `[key value]`, but no read shows that they are.
+    Tuples,
+    /// A write has this word as its value in a table. It was taken as null, but may be a text.
+    NullWord(String, String),
     /// A part of the recording that was not understood, and the lines of a mapping that would explain it.
     Unread(String, Vec<Value>),
     /// A field, a value of it, and the outcomes that this may stand for. Copies store it with each of its [rows](OpenRow).

@@ -94,7 +94,7 @@ fn check(history: &History, options: &Options) -> Result<Report, String> {
         (1, ..) if options.bank.total.is_none() => {
             "one read has no total to agree with; give it with --total"
         }
-        (1.., 1.., 0) => "the balances never changed, and no read followed a successful transfer",
+        (1.., 1.., 0) => "the balances never changed, so no transfer shows in a read",
         _ => return Ok(report),
     };
     if report.verdict == Verdict::Valid && history.extent == Extent::Whole {
@@ -111,19 +111,17 @@ fn check_balances(tally: &mut Tally, entries: &[Entry]) {
     }
     let mut totals: Vec<(i128, Entry)> = Vec::new();
     let (mut transfers, mut reads, mut changes) = (0, 0, 0);
-    let (mut first_answer, mut has_moved) = (None, false);
+    let mut first_answer = None;
     for entry in entries {
         if entry.f == "transfer" {
             transfers += 1;
-            has_moved |= entry.is_ok();
             continue;
         }
         let Some(mut balances) = balances(&tally.value(entry.answer)) else {
             continue;
         };
         reads += 1;
-        changes +=
-            u64::from(*first_answer.get_or_insert(entry.answer) != entry.answer || has_moved);
+        changes += u64::from(*first_answer.get_or_insert(entry.answer) != entry.answer);
         balances.order_by(Clone::clone);
         check_accounts(tally, *entry, &balances, accounts.as_deref());
         let total: Option<i128> = balances.iter().map(|(_, balance)| *balance).sum();

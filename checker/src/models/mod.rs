@@ -68,6 +68,7 @@ pub const ALL: &[Model] = &[
     eventual::REGISTER,
     eventual::SET,
     unique_ids::MODEL,
+    unique_ids::INCREASING,
     bank::MODEL,
     long_fork::MODEL,
     monotonic::MODEL,

@@ -12,9 +12,10 @@ use crate::report::Report;
 use crate::transactions::NamedLevel;
 
 /// Stricter or weaker forms of other models, which have to be asked for.
-const VARIANTS: [&str; 5] = [
+const VARIANTS: [&str; 6] = [
     "eventual-register",
     "eventual-set",
+    "increasing-ids",
     "log-strict",
     "set-acknowledged",
     "watch-latest",

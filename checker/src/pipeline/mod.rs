@@ -48,8 +48,9 @@ use crate::report::{Report, Verdict};
 use ambiguity::{Detector, MAPPING_LINES, Reason};
 
 /// The readings of each are checked with all before it.
-const DETECTORS: [Detector; 10] = [
+const DETECTORS: [Detector; 11] = [
     recording::unchecked,
+    recording::tuples,
     recording::ties,
     recording::rounding,
     recording::order,

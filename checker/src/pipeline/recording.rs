@@ -4,11 +4,12 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::ambiguity::{Ambiguity, Case, Proof, Reason, SUGGESTED_INITIAL, is_decided};
 use super::misread::has_key_and_answer;
-use crate::history::{History, Subject, Type, order};
+use crate::history::ambiguity::ADVICE;
+use crate::history::{Extent, History, Subject, Type, order};
 use crate::model::custom::Call;
 use crate::model::link::Custom;
 use crate::model::options::{Level, Options};
@@ -17,6 +18,8 @@ use crate::report::Verdict;
 
 const UNCHECKED_CONDITIONS: &str =
     "no violation was found, but the conditions of some writes were not checked";
+const CUT_OFF: &str = "no violation was found, but the file is cut off, and its end may have had one: check the whole file, or remove \
+                       the last line if there was no more";
 const UNKNOWN_CLIENTS: &str = "the verdict depends on the order within each client, but the file names no clients that have one \
                                operation at a time: use --field process=NAME";
 
@@ -43,6 +46,21 @@ pub(super) fn unchecked<'a>(case: &Case<'a, '_>) -> Option<Ambiguity<'a>> {
                 lines.push(json!({"initial": initial}));
                 format!("the first reads return {initial}, which may stand for no value: use --initial '{initial}'")
             }
+            Subject::End if is_valid && history.extent != Extent::Prefix => CUT_OFF.to_owned(),
+            Subject::Units(time, duration) if is_decided(case.report) && uses_order(options) => {
+                lines.extend(unit_lines(history, time).chain(unit_lines(history, duration)));
+                format!(
+                    "the verdict may depend on the units of the fields {time:?} and {duration:?}: add ns, us, ms or s to their \
+                     meanings, as in --field duration_ms={duration}; {ADVICE}"
+                )
+            }
+            Subject::NullWord(field, word) if is_valid => {
+                lines.extend(["empty", "ok"].map(|it| json!({"outcomes": {field: {word: it}}})));
+                format!(
+                    "the verdict may depend on whether {word:?} in the field {field:?} stands for no value, because a write has it: \
+                     under `outcomes` in a mapping, give it the meaning `empty` if it does, or else `ok`"
+                )
+            }
             Subject::Conditions if is_valid => UNCHECKED_CONDITIONS.to_owned(),
             Subject::Clocks if is_valid && uses_order(options) => two_clocks(history),
             Subject::Clients if depends_on_clients(case) => UNKNOWN_CLIENTS.to_owned(),
@@ -50,6 +68,27 @@ pub(super) fn unchecked<'a>(case: &Case<'a, '_>) -> Option<Ambiguity<'a>> {
         });
     }
     (!texts.is_empty()).then(|| Ambiguity::unchecked(Reason::new(texts.join("; also, "), lines)))
+}
+
+/// The lines of a mapping that give a field of times or of durations each unit.
+fn unit_lines(history: &History, field: &str) -> impl Iterator<Item = Value> {
+    let has_role = |role: &&str| history.fields_with(role).any(|it| it == field);
+    let role = ["start", "end"]
+        .into_iter()
+        .find(has_role)
+        .unwrap_or("duration");
+    ["ns", "us", "ms", "s"]
+        .into_iter()
+        .map(move |unit| json!({"fields": {field: format!("{role}_{unit}")}}))
+}
+
+/// A violation may come from taking the pairs `[key value]` of several keys as the values of one.
+pub(super) fn tuples<'a>(case: &Case<'a, '_>) -> Option<Ambiguity<'a>> {
+    if !case.history.is_open(&Subject::Tuples) || case.report.verdict != Verdict::Invalid {
+        return None;
+    }
+    let reason = "the verdict depends on whether the values are [key value]: use --independent if they are, or else --independent=false";
+    Some(Ambiguity::new(reason, case.history.with_tuples_split()))
 }
 
 pub(super) fn order<'a>(case: &Case<'a, '_>) -> Option<Ambiguity<'a>> {

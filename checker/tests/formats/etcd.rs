@@ -177,6 +177,23 @@ fn each_broken_guarantee_is_found() {
 }
 
 #[test]
+fn a_history_that_only_an_expired_lease_explains_has_no_verdict() {
+    // Nobody revokes the lease. The put of unknown outcome could have made the revision at which its key is gone.
+    let keys = json!({"Type": "range", "Range": {"Start": "/", "End": "0", "KeysOnly": true}});
+    let mut run = sound();
+    run["watch"]["Responses"] = json!([]);
+    run["calls"][4]["Input"] = keys;
+    run["calls"][4]["Output"] = run["calls"][5]["Output"].clone();
+    for call in [4, 5] {
+        run["calls"][call]["Output"]["Revision"] = json!(4);
+    }
+
+    let report = check_folder(&run, "history.html");
+    assert_eq!(report.verdict, Verdict::Unknown);
+    assert!(report.reason.unwrap().contains("expiry of a lease"));
+}
+
+#[test]
 fn an_unknown_file_or_field_is_named_and_prevents_a_verdict() {
     for name in [
         "client-2/leases.json",

@@ -66,6 +66,12 @@ impl History {
         self.notes.push(note);
     }
 
+    /// Records that the file ends within a line or a block, which was left out.
+    pub(in crate::history) fn note_truncated(&mut self, part: &str) {
+        self.note(format!("ignored {part}, which is truncated"));
+        self.leave_open(Subject::End);
+    }
+
     /// The names of fields of clients' ops that are not recognized.
     pub fn ignored_fields(&self) -> impl Iterator<Item = &str> {
         self.ignored_fields.iter().map(|(name, _)| name.as_str())

@@ -377,11 +377,11 @@ fn parse(
     Ok((!is_split).then(|| with_meanings(history, mapping)))
 }
 
-/// Detects UTF-16. True for little-endian.
+/// Recognises UTF-16 by its byte order mark. True for little-endian.
 fn utf16(start: &[u8]) -> Option<bool> {
     match start {
-        [0xff, 0xfe, ..] | [1..=255, 0, 1..=255, 0, ..] => Some(true),
-        [0xfe, 0xff, ..] | [0, 1..=255, 0, 1..=255, ..] => Some(false),
+        [0xff, 0xfe, ..] => Some(true),
+        [0xfe, 0xff, ..] => Some(false),
         _ => None,
     }
 }

@@ -155,7 +155,7 @@ pub(crate) fn read(input: &mut dyn Read, history: &mut History) -> Result<bool, 
         }
     }
     if !header.is_empty() {
-        history.note("ignored the last block, which is truncated".into());
+        history.note_truncated("the last block");
     }
     Ok(false)
 }

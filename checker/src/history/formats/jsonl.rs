@@ -4,7 +4,7 @@
 //! {"ordeal":"history","version":1}
 //! {"index":0,"time":1234567,"process":3,"type":"invoke","f":"write","key":"k1","value":5}
 //! ```
-//! The header is optional. An incomplete last line is a torn write: it is left out, with a note. A
+//! The header is optional. An incomplete last line is a torn write: it is left out, and the history cannot be valid. A
 //! fast scanner reads ordinary lines; `serde_json` reads those with escapes, floats, objects or
 //! unknown fields.
 
@@ -80,7 +80,7 @@ impl Reader {
             match self.line(&last, history) {
                 // Complete JSON is not a torn write.
                 Err(error) if serde_json::from_slice::<Value>(&last).is_ok() => return Err(error),
-                Err(_) => history.note(format!("ignored line {}, which is truncated", self.line)),
+                Err(_) => history.note_truncated(&format!("line {}", self.line)),
                 Ok(()) => {}
             }
             return Ok(false);

@@ -8,14 +8,18 @@ use std::io::{BufRead, Read};
 
 use csv::{ReaderBuilder, StringRecord};
 use serde_json::Value;
+use smallvec::SmallVec;
 
 use super::jsonl::long_integer;
 use super::pieces::{self, PIECE_BYTES};
 use crate::history::mapping::{Cell, Mapper};
-use crate::history::{History, Mapping, ReadError, Unexpected};
+use crate::history::{History, Mapping, ReadError, Subject, Unexpected};
 
 /// Excel's first line, before the delimiter.
 const HINT: &[u8] = b"sep=";
+
+/// How languages print "no value". A cell with such a word is null, unless the mapping explains it.
+const NULL_WORDS: [&str; 4] = ["NULL", "nil", "<nil>", "None"];
 
 /// The most lines above a header, such as a title. Empty lines and comments do not count.
 const TITLE_LINES_MAX: usize = 5;
@@ -133,6 +137,7 @@ fn read_in_pieces(
         lines: lines_above as u64,
         mapper: Mapper::new(mapping),
         history: History::new(),
+        written_word: None,
     };
     // The first piece shows what the columns mean.
     let (mut bytes, mut wanted) = (Vec::new(), piece_bytes.min(FIRST_PIECE_BYTES));
@@ -151,12 +156,16 @@ fn read_in_pieces(
     let Table {
         mapper,
         mut history,
+        written_word,
         ..
     } = table;
     let line = lines_above as u64 + 1;
     mapper
         .finish(&mut history)
         .map_err(|it| it.on_line(line, 1))?;
+    if let Some(question) = written_word {
+        history.leave_open(question);
+    }
     if has_title {
         history.note(format!(
             "the header is on line {line}; what is above it was skipped"
@@ -175,6 +184,8 @@ struct Table {
     lines: u64,
     mapper: Mapper,
     history: History,
+    /// The question about the first write that has one of the [`NULL_WORDS`] as its value.
+    written_word: Option<Subject>,
 }
 
 impl Table {
@@ -183,6 +194,7 @@ impl Table {
             lines: 0,
             mapper: self.mapper.for_a_part()?,
             history: History::new(),
+            written_word: None,
             ..*self
         })
     }
@@ -219,6 +231,7 @@ impl Table {
         self.mapper
             .append(&mut self.history, part.mapper, part.history)?;
         self.lines += part.lines;
+        self.written_word = self.written_word.take().or(part.written_word);
         Some(())
     }
 
@@ -292,11 +305,18 @@ impl Table {
         line: u64,
     ) -> Result<(), Unexpected> {
         let (columns, mut count) = (self.columns.unwrap_or_default(), 0);
+        let mut null_words: SmallVec<[(usize, &str); 4]> = SmallVec::new();
         cells.extend((cells.len()..columns).map(|it| (it, Cell::Null)));
         texts.for_each(|text| {
             let text = if self.is_padded { text.trim() } else { text };
             if let Some((_, cell)) = cells.get_mut(count) {
                 parse_into(cell, text, self.delimiter);
+                if matches!(cell, Cell::Text(text) if NULL_WORDS.contains(text))
+                    && !self.mapper.explains(count, text)
+                {
+                    *cell = Cell::Null;
+                    null_words.push((count, text));
+                }
             }
             count += 1;
         });
@@ -313,7 +333,14 @@ impl Table {
         if self.mapper.skips_header(cells) {
             return Ok(());
         }
-        self.mapper.push(&mut self.history, cells, Some(line))
+        self.mapper.push(&mut self.history, cells, Some(line))?;
+
+        for (column, word) in null_words {
+            if self.written_word.is_none() {
+                self.written_word = self.mapper.question_on_word(&self.history, column, word);
+            }
+        }
+        Ok(())
     }
 
     #[cold]
@@ -359,7 +386,7 @@ fn parse_into<'a>(cell: &mut Cell<'a>, text: &'a str, delimiter: u8) {
         },
         Some(b'[' | b'{' | b'"') => *cell = json(text),
         _ => match text {
-            "null" | "NULL" | "nil" | "<nil>" | "None" => *cell = Cell::Null,
+            "null" => *cell = Cell::Null,
             "true" | "True" | "TRUE" => *cell = Cell::Boolean(true),
             "false" | "False" | "FALSE" => *cell = Cell::Boolean(false),
             _ => *cell = Cell::Text(text),

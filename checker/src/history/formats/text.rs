@@ -34,7 +34,7 @@ pub(crate) fn read(text: &[u8], mut limits: Limits) -> Result<History, ReadError
         let (value, error) = match value_and_error(rest) {
             Some(parsed) => parsed,
             None if is_last => {
-                history.note(format!("ignored line {number}, which is truncated"));
+                history.note_truncated(&format!("line {number}"));
                 break;
             }
             // Jepsen prints strings without quotes.
@@ -55,6 +55,17 @@ pub(crate) fn read(text: &[u8], mut limits: Limits) -> Result<History, ReadError
         history.end_line(number);
     }
     if history.is_empty() && skipped > 0 {
+        if let Some(number) = text
+            .lines()
+            .position(|line| line.trim_start().starts_with(['{', '[']))
+            .filter(|it| *it > 0)
+        {
+            let found = format!(
+                "other text, although line {} may be one: remove the lines above that",
+                number + 1
+            );
+            return Err(Unexpected::new("an op in JSON or EDN", found).on_line(1, 1));
+        }
         let expected = "an op: JSON, an EDN map, or PROCESS :invoke|:ok|:fail|:info :f VALUE, or a \
                         header of CSV";
         return Err(Unexpected::new(expected, "no such line in the whole file").on_line(1, 1));

@@ -2,15 +2,20 @@
 
 use serde_json::Value;
 
-use crate::history::{History, Process, Row, Type};
+use crate::history::{History, Process, Row, Subject, Type};
 
 /// Splits tuples into key and value. If it is not known yet whether values are tuples, decides
 /// that.
 pub(crate) fn split(history: &mut History, independent: &mut Option<bool>) {
-    if independent.is_none() && *independent.insert(has_tuples(history)) {
-        history.note(
-            "values were read as [key value]; --independent=false reads them as they are".into(),
-        );
+    if independent.is_none() {
+        if *independent.insert(has_tuples(history)) {
+            history.note(
+                "values were read as [key value]; --independent=false reads them as they are"
+                    .into(),
+            );
+        } else if may_have_tuples(history) {
+            history.leave_open(Subject::Tuples);
+        }
     }
     if *independent == Some(false) {
         return;
@@ -25,6 +30,28 @@ pub(crate) fn split(history: &mut History, independent: &mut Option<bool>) {
             history.set_value(row, value);
         }
     }
+}
+
+impl History {
+    /// The history in which the values are `[key value]`.
+    pub(crate) fn with_tuples_split(&self) -> History {
+        let mut other = self.clone();
+        split(&mut other, &mut Some(true));
+        other
+    }
+}
+
+/// True if no op has a key, and every value is null or a pair that begins with a text or a number.
+fn may_have_tuples(history: &History) -> bool {
+    let mut ops = history
+        .rows()
+        .filter(|op| op.process != Process::Nemesis && !op.value.is_null())
+        .peekable();
+    ops.peek().is_some()
+        && ops.all(|op| {
+            let is_name = |[key, _]: [Value; 2]| key.is_string() || key.is_number();
+            op.key.is_null() && op.f != "cas" && tuple(history, op).is_some_and(is_name)
+        })
 }
 
 /// The key and the value of an op. A `cas` may also be `[key old new]`.

@@ -119,6 +119,31 @@ impl Mapper {
         is_header
     }
 
+    /// True if the mapping has an entry for exactly this text in a field.
+    pub(super) fn explains(&self, field: usize, text: &str) -> bool {
+        let entries = self.layout.mapping.outcomes_of(&self.layout.names[field]);
+        entries.iter().any(|(explained, _)| explained == text)
+    }
+
+    /// The last record has had a word in a field that was taken as null. That is a guess if it is the value of a write.
+    pub(super) fn question_on_word(
+        &self,
+        history: &History,
+        field: usize,
+        word: &str,
+    ) -> Option<Subject> {
+        let row = history
+            .len()
+            .checked_sub(if self.layout.has_rows { 2 } else { 1 })?;
+        let op = history.row(row);
+        let is_argument = matches!(self.layout.roles[field], Some(Role::Value | Role::Input));
+        let writes_null = op.type_ == Type::Invoke
+            && op.value.is_null()
+            && names::is_write(self.layout.mapping.renamed(op.f));
+        (is_argument && writes_null)
+            .then(|| Subject::NullWord(self.layout.names[field].clone(), word.to_owned()))
+    }
+
     pub(super) fn push_object(
         &mut self,
         history: &mut History,

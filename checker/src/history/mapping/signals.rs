@@ -197,6 +197,10 @@ pub(super) fn usual(role: Role, cell: &Cell) -> Option<(Outcomes, Source)> {
             // An error does not show that the operation had no effect.
             (Role::Error, Some(Word::Is(Type::Fail))) => Outcomes::FAIL | Outcomes::UNKNOWN,
             (Role::Error, word) => word.and_then(Word::outcome).unwrap_or(Outcomes::NOT_OK),
+            // Many clients write `failed` or `aborted` for every exception. Only Jepsen's word says "certainly not".
+            (Role::Status, Some(Word::Is(Type::Fail))) if *cell != Cell::Text("fail") => {
+                return Some((Outcomes::FAIL | Outcomes::UNKNOWN, Source::Generic));
+            }
             (_, word) => word.and_then(Word::outcome).unwrap_or(Outcomes::ANY),
         },
     };

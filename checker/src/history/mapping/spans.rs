@@ -77,6 +77,10 @@ impl Layout {
             u64::try_from(count).map_err(|_| too_long())
         };
         let durations: Vec<u64> = stamps.iter().map(nanoseconds).collect::<Result<_>>()?;
+        let is_bare = |stamp: &Option<Stamp>| matches!(stamp, Some(Stamp::Number(1..)));
+        if unit.is_none() && stamps.iter().any(is_bare) {
+            history.leave_open(Subject::Units(name.to_owned(), field.to_owned()));
+        }
         if has_clients
             && let Some(role) = evident_anchor(history, &durations).filter(|it| *it != anchor)
         {

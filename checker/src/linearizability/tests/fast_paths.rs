@@ -6,7 +6,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::random::{Generator, Random, Shape, any};
-use super::specifications::{SetKind, Values, counter, kv, log, queue, set};
+use super::specifications::{SetKind, Values, counter, kv, lease, log, queue, set};
 use super::{compare_searches, is_linearizable, is_proof, meter, tracker};
 use crate::budget::Meter;
 use crate::linearizability::evidence::Evidence;
@@ -15,6 +15,7 @@ use crate::linearizability::shrink::{Core, shrink_and_cut};
 use crate::linearizability::state_space::{NumberedStates, TimedOp};
 use crate::objects::counter::Counter;
 use crate::objects::kv::Kv;
+use crate::objects::lock::Lease;
 use crate::objects::log::Log;
 use crate::objects::queue::{Discipline, Queue};
 use crate::objects::register::NEVER;
@@ -192,4 +193,9 @@ fn counters_agree_with_the_reference() {
     compare(&model, &counter(&[2]), NONE);
     compare(&model, &counter(&[0, 1, 2, 5]), MANY);
     compare(&model, &counter(&[-2, 1, 2]), MANY);
+}
+
+#[test]
+fn leases_agree_with_the_reference() {
+    compare(&Lease, &lease(), NONE);
 }

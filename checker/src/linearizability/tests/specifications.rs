@@ -10,6 +10,7 @@ use super::random::Generator;
 use crate::objects::counter::{Counter, CounterOp};
 use crate::objects::elements::Elements;
 use crate::objects::kv::{Kv, KvOp};
+use crate::objects::lock::{Lease, LeaseOp};
 use crate::objects::log::{Log, LogOp};
 use crate::objects::queue::{Discipline, Queue, QueueOp, Taken};
 use crate::objects::set::{Set, SetOp};
@@ -121,5 +122,15 @@ pub(super) fn counter(amounts: &'static [i64]) -> Generator<Counter> {
             1 if !is_unknown => Some(CounterOp::Add(amount, Some(value + amount))),
             _ => Some(CounterOp::Add(amount, None)),
         }
+    })
+}
+
+pub(super) fn lease() -> Generator<Lease> {
+    Box::new(|rng, latest, is_unknown| match *latest {
+        _ if is_unknown => None,
+        Some(token) if rng.random_bool(0.5) => Some(LeaseOp::Use(token)),
+        _ => Some(LeaseOp::Acquire(
+            latest.unwrap_or(0) + rng.random_range(1..3),
+        )),
     })
 }

@@ -5,7 +5,8 @@
 //! linearizable if and only if that order respects real time, and replaying it gives the recorded
 //! responses. Requests of unknown outcome must fill the revisions that no acknowledged request
 //! made: a depth-first search tries them. So does the revocation of a lease, whose response does not
-//! say whether it deleted keys. Leases do not expire.
+//! say whether it deleted keys. A recording has no times to live, so a history that only the expiry of a lease
+//! explains has no verdict.
 //!
 //! Each watch is compared with the changes of its keys:
 //!
@@ -23,7 +24,7 @@ use hashbrown::{HashMap, HashSet};
 use serde_json::{Value, json};
 
 use super::{Finding, Model, Operation};
-use crate::budget::BudgetTracker;
+use crate::budget::{BudgetTracker, Exhausted};
 use crate::history::entry::Entry;
 use crate::model::operation::{Format, IGNORED, list};
 use crate::one_pass::{Tally, after_greatest, check_keys};
@@ -287,6 +288,20 @@ struct Revision<'a> {
     watches: Vec<&'a Response<'a>>,
 }
 
+#[derive(Clone, Copy, PartialEq)]
+enum Leases {
+    /// They only end by a request.
+    Last,
+    MayExpire,
+}
+
+/// Why no changes were found that explain all responses.
+enum Failure<'a> {
+    Contradicted(Contradiction<'a>),
+    Undecided(String),
+    Exhausted(Exhausted),
+}
+
 /// The search for changes that explain all responses.
 struct Replay<'a> {
     revisions: HashMap<u64, Revision<'a>>,
@@ -301,6 +316,28 @@ struct Replay<'a> {
 impl<'a> Replay<'a> {
     fn run(&self, tally: &mut Tally) {
         let budget = BudgetTracker::new(&tally.options.budget).with_growth_limit();
+        let failure = match self.search(tally, &budget, Leases::Last) {
+            Ok(()) => return,
+            Err(Failure::Contradicted(contradiction)) => match self.search(tally, &budget, Leases::MayExpire) {
+                Ok(()) => Failure::Undecided("only the expiry of a lease explains the responses, and the recording has no times to live".into()),
+                Err(Failure::Exhausted(exhausted)) => Failure::Exhausted(exhausted),
+                Err(_) => Failure::Contradicted(contradiction),
+            },
+            Err(failure) => failure,
+        };
+        match failure {
+            Failure::Contradicted(contradiction) => contradiction.report(tally),
+            Failure::Undecided(reason) => tally.undecided(reason),
+            Failure::Exhausted(exhausted) => tally.undecided(exhausted.into()),
+        }
+    }
+
+    fn search(
+        &self,
+        tally: &Tally,
+        budget: &BudgetTracker,
+        leases: Leases,
+    ) -> Result<(), Failure<'a>> {
         let last = self.seen.iter().map(|it| it.0).fold(1, u64::max);
         let nothing = Revision::default();
         let at = |revision| self.revisions.get(&revision).unwrap_or(&nothing);
@@ -308,14 +345,12 @@ impl<'a> Replay<'a> {
         // The latest revision at which an attempt failed, and the response that it contradicted.
         let mut furthest = (0, None);
         while let Some(mut store) = pending.pop() {
-            if let Err(exhausted) = budget.check() {
-                return tally.undecided(exhausted.into());
-            }
+            budget.check().map_err(Failure::Exhausted)?;
             let (revision, next) = (store.revision, at(store.revision + 1));
             let mut wrong = contradiction(tally, at(revision), &mut store);
             if wrong.is_none() {
                 if revision == last {
-                    return;
+                    return Ok(());
                 }
                 match next.change {
                     Some(it)
@@ -325,7 +360,11 @@ impl<'a> Replay<'a> {
                     }
                     Some(change) => wrong = Some(wrong_response(tally, change, revision)),
                     None => {
-                        let stores = self.successors(&store, next);
+                        let expired =
+                            (leases == Leases::MayExpire).then(|| store.after_an_expiry());
+                        let stores = self
+                            .successors(&store, next)
+                            .chain(expired.into_iter().flatten());
                         pending.extend(stores.filter(|store| seen.insert(store.clone())));
                     }
                 }
@@ -334,12 +373,14 @@ impl<'a> Replay<'a> {
                 furthest = (revision, wrong);
             }
         }
-        match furthest {
-            (_, Some(contradiction)) if last <= self.possible => contradiction.report(tally),
-            (revision, _) => tally.undecided(format!(
+        Err(match furthest {
+            (_, Some(contradiction)) if last <= self.possible => {
+                Failure::Contradicted(contradiction)
+            }
+            (revision, _) => Failure::Undecided(format!(
                 "no recorded request explains the change after revision {revision}; check the folder with the files of all clients"
             )),
-        }
+        })
     }
 
     /// The stores at a revision that no response claims to have made.

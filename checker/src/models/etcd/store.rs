@@ -1,6 +1,6 @@
 //! The contents of etcd at one revision, and what requests do to them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
@@ -66,10 +66,7 @@ impl<'a> Store<'a> {
         }
         let next = self.revision + 1;
         if let Some(lease) = revoked_lease(input) {
-            let leased = self.records.iter().filter(|(_, it)| it.lease == lease);
-            for key in leased.map(|(key, _)| *key).collect::<Vec<_>>() {
-                self.set(key, None, next);
-            }
+            self.end_lease(lease);
             return output.is_null() || self.revision == number(&output["Revision"]);
         }
         let succeeds = list(&input["Txn"]["Conditions"]).iter().all(|condition| {
@@ -106,6 +103,25 @@ impl<'a> Store<'a> {
             }
         }
         is_right
+    }
+
+    /// The stores in which one of the leases that have keys has expired.
+    pub(super) fn after_an_expiry(&self) -> impl Iterator<Item = Store<'a>> {
+        let leases = self.records.values().map(|record| record.lease);
+        let leases: BTreeSet<u64> = leases.filter(|lease| *lease != 0).collect();
+        leases.into_iter().map(|lease| {
+            let mut after = self.clone();
+            after.end_lease(lease);
+            after
+        })
+    }
+
+    fn end_lease(&mut self, lease: u64) {
+        let next = self.revision + 1;
+        let leased = self.records.iter().filter(|(_, it)| it.lease == lease);
+        for key in leased.map(|(key, _)| *key).collect::<Vec<_>>() {
+            self.set(key, None, next);
+        }
     }
 
     fn set(&mut self, key: &'a str, record: Option<Record>, revision: u64) {
