@@ -65,8 +65,8 @@ use crate::history::{History, ValueId};
 use crate::model::custom::Sequential;
 use crate::model::initial::Initial;
 use crate::model::options::Options;
-use crate::objects::Specification;
 use crate::objects::register::Decoder;
+use crate::objects::{Effect, Specification};
 use crate::report::Report;
 use context::{Context, DecodeError};
 use custom::{CustomStates, Halt, Steps};
@@ -244,6 +244,22 @@ fn check<M: Specification>(
             }
         }
         let mut space = NumberedStates::new(model, ops.as_slice());
+        let has_open_updates = || {
+            operations
+                .iter()
+                .any(|it| it.is_open() && space.effect(it.class) == Effect::Updates)
+        };
+        // An exact search that ends in the first round is not worth a second one.
+        if steps > FIRST_STEPS
+            && has_open_updates()
+            && let Some(order) = search::search_hastily::<dyn StateSpace>(
+                &mut space,
+                operations,
+                &mut Meter::new(tracker, steps),
+            )
+        {
+            return Ok(Decision::Valid(Some(order)));
+        }
         decide_by_search(
             context,
             &mut space,

@@ -1,6 +1,6 @@
 //! The moves that a search tries when an operation returns, the most promising first.
 
-use super::{Move, Search, StateSpace};
+use super::{Care, Move, Search, StateSpace};
 use crate::objects::Effect;
 
 /// The ranks of moves that let the returning operation itself take effect, above all others.
@@ -48,7 +48,8 @@ impl<S: StateSpace + ?Sized, const N: usize> Search<'_, S, N> {
             // A write of the same value may still hide others.
             let matters = after != self.now.state || (self.open.has_unhidden && overwrites);
             if matters && self.is_needed(after) && !self.strands_another(after, None) {
-                let rank = self.rank(after, target);
+                // A hasty search cannot give an operation of unknown outcome back, so it tries all others first.
+                let rank = self.rank(after, target) / if self.care == Care::Hasty { 2 } else { 1 };
                 self.candidates.push((rank, Move::TakeUnknown(class)));
             }
         }

@@ -55,12 +55,41 @@ pub(crate) fn search<S: StateSpace + ?Sized>(
     operations: &[TimedOp],
     meter: &mut Meter<'_>,
 ) -> Result<Answer, Exhausted> {
+    search_with(space, operations, Care::Exact, meter)
+}
+
+/// Like [`search`], but takes two configurations for the same if they only differ in the operations of unknown outcome that they
+/// have used. A counter reaches one sum with many subsets of these, and it rarely matters with which. So an order is found far
+/// sooner, but a failure proves nothing.
+pub(crate) fn search_hastily<S: StateSpace + ?Sized>(
+    space: &mut S,
+    operations: &[TimedOp],
+    meter: &mut Meter<'_>,
+) -> Option<Vec<u32>> {
+    match search_with(space, operations, Care::Hasty, meter) {
+        Ok(Answer::Linearizable(order)) => Some(order),
+        Ok(Answer::Stuck(_)) | Err(_) => None,
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Care {
+    Exact,
+    Hasty,
+}
+
+fn search_with<S: StateSpace + ?Sized>(
+    space: &mut S,
+    operations: &[TimedOp],
+    care: Care,
+    meter: &mut Meter<'_>,
+) -> Result<Answer, Exhausted> {
     let timeline = Timeline::new(operations);
     match timeline.width {
-        0..=64 => Search::<S, 1>::new(space, operations, &timeline).run(meter),
-        65..=128 => Search::<S, 2>::new(space, operations, &timeline).run(meter),
-        129..=512 => Search::<S, 8>::new(space, operations, &timeline).run(meter),
-        513..=8192 => Search::<S, 128>::new(space, operations, &timeline).run(meter),
+        0..=64 => Search::<S, 1>::new(space, operations, &timeline, care).run(meter),
+        65..=128 => Search::<S, 2>::new(space, operations, &timeline, care).run(meter),
+        129..=512 => Search::<S, 8>::new(space, operations, &timeline, care).run(meter),
+        513..=8192 => Search::<S, 128>::new(space, operations, &timeline, care).run(meter),
         _ => Err(Exhausted::Concurrency),
     }
 }
@@ -104,6 +133,7 @@ struct Choice<const N: usize> {
 
 struct Search<'a, S: StateSpace + ?Sized, const N: usize> {
     space: &'a mut S,
+    care: Care,
     /// By class.
     effects: Vec<Effect>,
     operations: &'a [TimedOp],
@@ -152,7 +182,12 @@ struct Open {
 }
 
 impl<'a, S: StateSpace + ?Sized, const N: usize> Search<'a, S, N> {
-    fn new(space: &'a mut S, operations: &'a [TimedOp], timeline: &'a Timeline) -> Self {
+    fn new(
+        space: &'a mut S,
+        operations: &'a [TimedOp],
+        timeline: &'a Timeline,
+        care: Care,
+    ) -> Self {
         let classes = space.classes();
         let now = Configuration {
             event: 0,
@@ -164,6 +199,7 @@ impl<'a, S: StateSpace + ?Sized, const N: usize> Search<'a, S, N> {
         Search {
             effects: (0..classes as u32).map(|it| space.effect(it)).collect(),
             space,
+            care,
             operations,
             timeline,
             now,

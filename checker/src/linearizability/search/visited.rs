@@ -3,7 +3,7 @@
 use std::hash::BuildHasher;
 
 use super::bit_set::BitSet;
-use super::{Search, StateSpace};
+use super::{Care, Search, StateSpace};
 use crate::budget::{table_bytes, vec_bytes};
 
 pub(super) struct Visited<const N: usize> {
@@ -37,7 +37,10 @@ impl<S: StateSpace + ?Sized, const N: usize> Search<'_, S, N> {
             return true;
         }
         let start = visited_used.len() as u32;
-        let used = self.unknown_classes.iter();
+        let used = self
+            .unknown_classes
+            .iter()
+            .filter(|_| self.care == Care::Exact);
         let used = used.map(|&class| (class, self.used[class as usize]));
         self.visited_used
             .extend(used.filter(|&(_, count)| count > 0));
