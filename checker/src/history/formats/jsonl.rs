@@ -5,7 +5,7 @@
 //! {"index":0,"time":1234567,"process":3,"type":"invoke","f":"write","key":"k1","value":5}
 //! ```
 //! The header is optional. An incomplete last line is a torn write: it is left out, and the history cannot be valid. A
-//! fast scanner reads ordinary lines; `serde_json` reads those with escapes, floats, objects or
+//! fast scanner reads ordinary lines; `serde_json` reads those with escapes, floats or
 //! unknown fields.
 
 use std::io::{BufRead, Write};
@@ -106,7 +106,10 @@ impl Reader {
 
     fn line(&mut self, line: &[u8], history: &mut History) -> Result<(), ReadError> {
         self.line += 1;
+        // An object within the first op may have fields that need a mapping.
+        let needs_a_look = self.ops() == 0 && memchr::memchr_iter(b'{', line).nth(1).is_some();
         if !self.records.are_mapped()
+            && !needs_a_look
             && let Some(has_time) = scan_line(line, Some(self.ops()), history, &mut self.scratch)
         {
             self.records.count += 1;

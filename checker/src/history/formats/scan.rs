@@ -1,5 +1,9 @@
-//! A fast scanner for simple JSON: no escapes, no floats, no objects. It returns None for anything
+//! A fast scanner for simple JSON: no escapes and no floats. It returns None for anything
 //! else, and the caller uses `serde_json`.
+
+use std::ops::Range;
+
+use smallvec::SmallVec;
 
 use crate::history::{ValueId, Values};
 
@@ -143,7 +147,7 @@ impl<'a> Scanner<'a> {
         (!negative || number != 0).then_some(if negative { -number } else { number })
     }
 
-    /// Null, an integer, a plain string, a boolean, or lists of those.
+    /// Null, an integer, a plain string, a boolean, or lists and objects of those.
     #[inline]
     pub(super) fn value(&mut self, values: &mut Values, scratch: &mut Vec<u8>) -> Option<ValueId> {
         match self.peek()? {
@@ -269,6 +273,7 @@ impl<'a> Scanner<'a> {
                     }
                 }
             }
+            b'{' if depth < DEPTH_MAX => return self.canonical_object(out, depth),
             b'"' => self.plain_bytes().map(drop)?,
             b'n' => self.literal(b"null")?,
             b't' => self.literal(b"true")?,
@@ -279,6 +284,46 @@ impl<'a> Scanner<'a> {
         out.extend_from_slice(&self.text[from..self.at]);
         Some(())
     }
+
+    /// Copies an object with its fields in the order of their names. None if it has a name twice.
+    fn canonical_object(&mut self, out: &mut Vec<u8>, depth: u32) -> Option<()> {
+        self.at += 1;
+        out.push(b'{');
+        let start = out.len();
+
+        // Each name, and where its field is in `out`.
+        let mut fields: SmallVec<[(&[u8], Range<usize>); 8]> = SmallVec::new();
+        while self.peek()? != b'}' {
+            if !fields.is_empty() {
+                self.expect(b',')?;
+                out.push(b',');
+            }
+            let (from, name) = (out.len(), self.plain_bytes()?);
+            self.expect(b':')?;
+            out.push(b'"');
+            out.extend_from_slice(name);
+            out.extend_from_slice(b"\":");
+            self.canonical(out, depth + 1)?;
+            fields.push((name, from..out.len()));
+        }
+        self.at += 1;
+
+        if !fields.is_sorted_by(|one, next| one.0 < next.0) {
+            fields.sort_unstable_by_key(|field| field.0);
+            fields
+                .is_sorted_by(|one, next| one.0 < next.0)
+                .then_some(())?;
+            let end = out.len();
+            for (_, place) in fields {
+                out.extend_from_within(place);
+                out.push(b',');
+            }
+            out.pop();
+            out.drain(start..end);
+        }
+        out.push(b'}');
+        Some(())
+    }
 }
 
 impl Values {
@@ -286,5 +331,68 @@ impl Values {
     /// [`Values::pair`].
     pub(crate) fn small_pair(&self, id: ValueId) -> Option<[ValueId; 2]> {
         Scanner::new(self.json_bytes(id)?).small_pair()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::seq::IndexedRandom;
+    use rand::{RngExt, SeedableRng};
+    use rand_chacha::ChaCha8Rng;
+
+    use super::*;
+
+    /// Mostly JSON.
+    fn text(depth: u32, random: &mut ChaCha8Rng) -> String {
+        let pick =
+            |all: &[&str], random: &mut ChaCha8Rng| (*all.choose(random).unwrap()).to_owned();
+        let (kind, length) = (
+            random.random_range(0..depth.min(2) + 1),
+            random.random_range(0..4),
+        );
+        let separator = pick(&[",", ",", ",", " , ", " , ", ",,", ""], random);
+        let mut items = |is_named: bool| {
+            let item = |_| {
+                let name = pick(
+                    &[r#""a":"#, r#""a b" : "#, r#""ab":"#, r#""B":"#, r#""":"#],
+                    random,
+                );
+                format!(
+                    "{}{}",
+                    if is_named { &name } else { "" },
+                    text(depth - 1, random)
+                )
+            };
+            (0..length).map(item).collect::<Vec<_>>().join(&separator)
+        };
+        match kind {
+            1 => format!("{{{}}}", items(true)),
+            2 => format!("[{}]", items(false)),
+            _ => pick(
+                &["null", "true", "7", "-1", "\"x\"", "1.5", "{\"a\":1,}"],
+                random,
+            ),
+        }
+    }
+
+    #[test]
+    fn a_scanned_value_is_the_one_that_serde_reads() {
+        let (mut values, mut objects) = (Values::default(), 0);
+        for seed in 0..5_000 {
+            let text = text(3, &mut ChaCha8Rng::seed_from_u64(seed)) + " ";
+            let mut scanner = Scanner::new(text.as_bytes());
+            if let Some(id) = scanner
+                .value(&mut values, &mut Vec::new())
+                .filter(|_| scanner.at_end().is_some())
+            {
+                assert_eq!(
+                    id,
+                    values.intern(&serde_json::from_str(&text).expect(&text)),
+                    "seed {seed}: {text}"
+                );
+                objects += usize::from(text.matches(':').count() > 1);
+            }
+        }
+        assert!(objects > 50, "{objects}");
     }
 }
