@@ -4,11 +4,11 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::ambiguity::{Ambiguity, Case, Proof, Reason, SUGGESTED_INITIAL, is_decided};
 use super::misread::has_key_and_answer;
-use crate::history::ambiguity::ADVICE;
+use crate::history::ambiguity::{ADVICE, field_lines};
 use crate::history::{Extent, History, Subject, Type, order};
 use crate::model::custom::Call;
 use crate::model::link::Custom;
@@ -48,10 +48,11 @@ pub(super) fn unchecked<'a>(case: &Case<'a, '_>) -> Option<Ambiguity<'a>> {
             }
             Subject::End if is_valid && history.extent != Extent::Prefix => CUT_OFF.to_owned(),
             Subject::Units(time, duration) if is_decided(case.report) && uses_order(options) => {
-                lines.extend(unit_lines(history, time).chain(unit_lines(history, duration)));
+                let meanings = ["duration", "duration_ns", "duration_us", "duration_ms", "duration_s"];
+                lines.extend(field_lines(duration, &meanings));
                 format!(
-                    "the verdict may depend on the units of the fields {time:?} and {duration:?}: add ns, us, ms or s to their \
-                     meanings, as in --field duration_ms={duration}; {ADVICE}"
+                    "the verdict may depend on the units of the fields {time:?} and {duration:?}: use --field duration={duration} if \
+                     they have the same, or else give each its own, as in --field duration_us={duration}; {ADVICE}"
                 )
             }
             Subject::NullWord(field, word) if is_valid => {
@@ -68,18 +69,6 @@ pub(super) fn unchecked<'a>(case: &Case<'a, '_>) -> Option<Ambiguity<'a>> {
         });
     }
     (!texts.is_empty()).then(|| Ambiguity::unchecked(Reason::new(texts.join("; also, "), lines)))
-}
-
-/// The lines of a mapping that give a field of times or of durations each unit.
-fn unit_lines(history: &History, field: &str) -> impl Iterator<Item = Value> {
-    let has_role = |role: &&str| history.fields_with(role).any(|it| it == field);
-    let role = ["start", "end"]
-        .into_iter()
-        .find(has_role)
-        .unwrap_or("duration");
-    ["ns", "us", "ms", "s"]
-        .into_iter()
-        .map(move |unit| json!({"fields": {field: format!("{role}_{unit}")}}))
 }
 
 /// A violation may come from taking the pairs `[key value]` of several keys as the values of one.

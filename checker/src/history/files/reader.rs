@@ -279,6 +279,10 @@ fn decoded<'a>(mut input: Box<dyn BufRead + 'a>) -> Result<Box<dyn BufRead + 'a>
         let text = from_utf16(&whole, little_endian)?;
         return Ok(Box::new(io::Cursor::new(text)));
     }
+    if let [1..=255, 0, 1..=255, 0, ..] | [0, 1..=255, 0, 1..=255, ..] = start {
+        let found = "zero bytes, as in UTF-16 without a byte order mark: save the file as UTF-8";
+        return Err(ReadError::at(start, 0, "a history", found));
+    }
     let found = NOT_SUPPORTED
         .iter()
         .find(|(bytes, _)| start.starts_with(bytes));

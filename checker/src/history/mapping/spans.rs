@@ -78,7 +78,8 @@ impl Layout {
         };
         let durations: Vec<u64> = stamps.iter().map(nanoseconds).collect::<Result<_>>()?;
         let is_bare = |stamp: &Option<Stamp>| matches!(stamp, Some(Stamp::Number(1..)));
-        if unit.is_none() && stamps.iter().any(is_bare) {
+        // Whoever names the field without a unit says that it has the unit of the times.
+        if unit.is_none() && self.mapping.field(field).is_none() && stamps.iter().any(is_bare) {
             history.leave_open(Subject::Units(name.to_owned(), field.to_owned()));
         }
         if has_clients

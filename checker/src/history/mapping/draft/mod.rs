@@ -159,6 +159,13 @@ impl<'a> Draft<'a> {
         let lacks_unit = self.read.is_none() && self.mapping.unit(name).is_none();
         match self.meaning(column) {
             Some("duration") if lacks_unit => format!("{field}: duration  # {UNIT}"),
+            Some("duration")
+                if self.mapping.field(name).is_none() && self.offered("fields").any(is_within) =>
+            {
+                format!(
+                    "{field}: {OPEN}  # duration if it has the unit of the times; or else add the units, as in duration_us"
+                )
+            }
             Some(meaning) => format!("{field}: {meaning}"),
             None if is_clock => format!("# {field}: time"),
             None if !is_asked => format!("# {field}: ignore  # {}", examples(&column.values)),
