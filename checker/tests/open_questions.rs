@@ -35,6 +35,7 @@ fn times_and_durations_without_units() {
         &[
             (with_latency("duration_ns"), Verdict::Invalid),
             (with_latency("duration_us"), Verdict::Valid),
+            (json!({"fields": {"latency": "duration"}}), Verdict::Valid),
         ],
     );
 }

@@ -76,7 +76,7 @@ pub(super) fn write(calls: &[Call], tick: usize, rng: &mut ChaCha8Rng) -> Writin
                 json!({"value": answer, "type": call.type_, "start": start, "end": end}),
             );
         } else if has_rows {
-            let status = ["", "OK", "failed", "timeout"][call.type_ as usize];
+            let status = ["", "OK", "fail", "timeout"][call.type_ as usize];
             let output = call.is_ok().then_some(answer);
             add(
                 call.completed.unwrap_or(call.invoked),

@@ -152,7 +152,11 @@ fn every_format_has_a_valid_sample_and_an_invalid_one() {
             .encode_utf16()
             .flat_map(u16::to_le_bytes)
             .collect();
-        let decoded = read(utf16.as_slice(), ReadOptions::default()).expect("UTF-16");
+        let unmarked = utf16.strip_prefix(b"\xff\xfe").unwrap_or(&utf16);
+        let refusal = read(unmarked, ReadOptions::default()).unwrap_err();
+        assert!(refusal.to_string().contains("UTF-16 without"), "{refusal}");
+        let marked = [b"\xff\xfe", unmarked].concat();
+        let decoded = read(marked.as_slice(), ReadOptions::default()).expect("UTF-16");
         assert_eq!(values(&decoded), values(&read_text(&corrupted)));
     }
 }

@@ -73,7 +73,8 @@ impl Style {
             words: [("absent", "not found".to_owned())].into(),
             has_buckets: false,
             has_output: rng.random(),
-            has_durations: rng.random_bool(0.2),
+            // Without a mapping, their unit would be a question.
+            has_durations: false,
             has_events: rng.random_bool(0.2),
             has_texts: rng.random(),
             has_request_ids: false,
@@ -88,6 +89,7 @@ impl Style {
             Answer, Codes, CodesBesideSuccess, Error, FlagAndError, StatusAndError, Words,
         };
         let mut style = Style::usual(rng);
+        style.has_durations = rng.random_bool(0.2);
         let receipt = Carrier::Receipt(Receipt {
             is_version: rng.random(),
             is_only_for_cas: rng.random(),
