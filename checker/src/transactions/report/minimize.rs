@@ -6,6 +6,8 @@
 //! its outcome is treated as unknown first, and it is removed only if none of its writes is read.
 //! An ambiguous read keeps all writers of its value, so such reads are left out wherever possible.
 
+use std::ops::RangeInclusive;
+
 use hashbrown::{HashMap, HashSet};
 
 use super::sources::Sources;
@@ -27,6 +29,10 @@ const TXNS_MAX: usize = 100;
 
 /// A result with more transactions is reduced further, by leaving out single reads.
 const TXNS_FEW: usize = 6;
+
+/// A history with this many transactions is first divided into so many stretches.
+const TXNS_MANY: usize = 20_000;
+const STRETCHES: usize = 16;
 
 /// The limit for trying all orders, in events.
 const REPLAY_STEPS: u32 = 200_000;
@@ -93,7 +99,8 @@ pub(crate) fn minimize(
         ignored: HashSet::new(),
     };
     minimizer.reproduce()?;
-    let mut txns = minimizer.remove_txns(minimizer.violating_prefix());
+    let mut txns =
+        minimizer.remove_txns(minimizer.violating_prefix(&minimizer.violating_stretch()));
     if !minimizer.ambiguous.is_empty() {
         txns = minimizer.remove_ambiguous_reads(txns);
         txns = minimizer.remove_txns(txns);
@@ -155,7 +162,7 @@ impl Minimizer<'_> {
         while !choices.is_empty() {
             for ambiguous in std::mem::take(&mut choices) {
                 self.ambiguous = ambiguous;
-                match self.search(&self.prefix(NEVER))? {
+                match self.search(&self.all())? {
                     SearchResult::Refuted => return Ok(()),
                     SearchResult::Unfinished => choices.push(std::mem::take(&mut self.ambiguous)),
                     SearchResult::Proven(_) | SearchResult::Undecided(_) => {}
@@ -251,38 +258,72 @@ impl Minimizer<'_> {
         txns
     }
 
-    /// The history up to a row. The outcome of transactions that ended later is unknown, but they
-    /// remain if they were read: without real time, a read may observe a write that began later.
-    fn prefix(&self, row: u32) -> Vec<CoreTxn> {
+    /// All transactions that may have committed.
+    fn all(&self) -> Vec<CoreTxn> {
         let table = self.table;
         let txns = table
             .txns()
             .filter(|&txn| table.status(txn) != Status::Aborted);
         let txns = txns.map(|txn| CoreTxn {
             txn,
-            writes_only: table.status(txn) == Status::Unknown || table.completed(txn) > row,
+            writes_only: table.status(txn) == Status::Unknown,
         });
         self.without_unread(txns.collect())
     }
 
-    /// The shortest prefix of the history that violates the level.
-    fn violating_prefix(&self) -> Vec<CoreTxn> {
-        let table = self.table;
-        let committed = table
-            .txns()
-            .filter(|&txn| table.status(txn) == Status::Committed);
-        let mut ends: Vec<u32> = committed.map(|txn| table.completed(txn)).collect();
+    /// Those of some transactions that ended in these rows. The outcome of the others is unknown, but they
+    /// remain if they were read: without real time, a read may observe a write that began later.
+    fn ended_in(&self, txns: &[CoreTxn], rows: RangeInclusive<u32>) -> Vec<CoreTxn> {
+        let txns = txns.iter().map(|it| CoreTxn {
+            txn: it.txn,
+            writes_only: it.writes_only || !rows.contains(&self.table.completed(it.txn)),
+        });
+        self.without_unread(txns.collect())
+    }
+
+    /// The rows at which the committed ones among some transactions ended, in order.
+    fn ends(&self, txns: &[CoreTxn]) -> Vec<u32> {
+        let committed = txns.iter().filter(|it| !it.writes_only);
+        let mut ends: Vec<u32> = committed.map(|it| self.table.completed(it.txn)).collect();
         ends.sort_unstable();
+        ends
+    }
+
+    /// The first stretch of a long history that violates the level by itself, or else the whole history. Most
+    /// violations are local, and to bisect a stretch is far cheaper.
+    fn violating_stretch(&self) -> Vec<CoreTxn> {
+        let all = self.all();
+        let ends = self.ends(&all);
+        if ends.len() < TXNS_MANY {
+            return all;
+        }
+
+        // Each stretch overlaps the next by an eighth.
+        let stride = ends.len() / STRETCHES;
+        let mut stretches = (0..ends.len()).step_by(stride).map(|first| {
+            let last = (first + stride + stride / 8).min(ends.len() - 1);
+            self.ended_in(&all, ends[first]..=ends[last])
+        });
+        let violating =
+            stretches.find(|it| self.budget.check().is_err() || self.violates(it) == Ok(true));
+        violating
+            .filter(|_| self.budget.check().is_ok())
+            .unwrap_or(all)
+    }
+
+    /// The shortest prefix of some transactions that violates the level.
+    fn violating_prefix(&self, txns: &[CoreTxn]) -> Vec<CoreTxn> {
+        let ends = self.ends(txns);
         let (mut low, mut high) = (0, ends.len().saturating_sub(1));
-        while low < high {
+        while low < high && self.budget.check().is_ok() {
             let middle = low.midpoint(high);
-            if self.violates(&self.prefix(ends[middle])) == Ok(true) {
+            if self.violates(&self.ended_in(txns, 0..=ends[middle])) == Ok(true) {
                 high = middle;
             } else {
                 low = middle + 1;
             }
         }
-        self.prefix(ends.get(high).copied().unwrap_or(NEVER))
+        self.ended_in(txns, 0..=ends.get(high).copied().unwrap_or(NEVER))
     }
 
     /// Removes the transactions of unknown outcome whose writes were not read.
