@@ -11,7 +11,7 @@ use crate::totals::Totals;
 
 /// The known bugs are built on their own, so that everything else is tested as it ships. With `--workspace` and a
 /// test, the dependencies have the same features as in all other tests, and are not built again.
-const WITH_BUGS: &str = "--workspace --features ordeal-node/bugs --test simulation";
+const WITH_BUGS: &str = "--workspace --features ordeal-node/bugs --test simulation --test node";
 
 /// Also builds the programs. A plain `cargo build` gives the dependencies other features, and so builds them again.
 const BUILD: &str = "test --no-run --workspace";
