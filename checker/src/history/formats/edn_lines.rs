@@ -111,7 +111,7 @@ fn spell_as_json(line: &[u8], json: &mut Vec<u8>) -> Option<()> {
             b"nil" => json.extend_from_slice(b"null"),
             b"true" | b"false" | [b'[' | b'"', ..] => json.extend_from_slice(token),
             [b'0'..=b'9' | b'-', digits @ ..] if digits.iter().all(u8::is_ascii_digit) => {
-                json.extend_from_slice(token)
+                json.extend_from_slice(token);
             }
             _ => return None,
         }
