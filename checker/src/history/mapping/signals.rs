@@ -104,6 +104,13 @@ impl<'a> Signal<'a> {
         self.is_ok() && matches!(self.role, Role::Status | Role::Ok)
     }
 
+    /// True for a status such as `failed`, which does not say whether the operation had an effect.
+    pub(super) fn is_bare_failure(&self) -> bool {
+        self.role == Role::Status
+            && self.source == Source::Generic
+            && self.outcomes == Outcomes::FAIL | Outcomes::UNKNOWN
+    }
+
     pub(super) fn is_jepsens_type(&self) -> bool {
         let word = self.value.as_str().filter(|_| self.role == Role::Type);
         word.is_some_and(|it| Type::from_name(it.as_bytes()).is_some())

@@ -4,7 +4,6 @@
 use hashbrown::HashSet;
 
 use super::level_status::{Analysis, Facts, LevelStatus, violated_by_cycles};
-use super::weak_levels::TRANSACTIONS_MIN;
 use crate::budget::{BudgetTracker, Exhausted, Meter};
 use crate::model::options::{Assume, Level};
 use crate::transactions::anomaly::{Anomaly, AnomalyKind, Evidence, ExtraOrder, Shape};
@@ -20,6 +19,9 @@ use crate::transactions::proof::order_search::{
 };
 use crate::transactions::table::Data;
 use crate::transactions::version_order::VersionedHistory;
+
+/// With fewer transactions, a check takes too little time for a shortcut to matter.
+pub(crate) const LONG_HISTORY: usize = 100_000;
 
 /// How many cycles of each kind to search for, each in a component of its own.
 const CYCLES_MAX: usize = 8;
@@ -249,7 +251,7 @@ impl Evaluator<'_> {
         levels.retain(|&level| strongest.implies(level));
         // In a long history, the levels that nobody has asked for would take many times as long as the verdict.
         let is_violated = self.analysis.status(self.goal.level) == LevelStatus::Violated;
-        if is_violated && table.len() >= TRANSACTIONS_MIN {
+        if is_violated && table.len() >= LONG_HISTORY {
             levels.retain(|&level| level == self.goal.level);
         }
         let mut effort = Effort::first(table);

@@ -206,7 +206,7 @@ fn analyze_registers(
     let writers = Writers::new(table, budget)?;
     check_unique_writes(table, &writers)?;
     rw_register::find_local_anomalies(table, &writers, &mut analysis.findings, budget)?;
-    if table.len() >= weak_levels::TRANSACTIONS_MIN
+    if table.len() >= evaluate::LONG_HISTORY
         && weak_levels::proves(table, &writers, goal, analysis, budget)?
     {
         analysis.facts.complete = true;

@@ -16,9 +16,6 @@ use crate::transactions::table::Table;
 use crate::transactions::table::writers::Writers;
 use crate::transactions::version_order::{VersionOrder, VersionedHistory};
 
-/// Shorter histories take too little time for the shortcut to matter.
-pub(crate) const TRANSACTIONS_MIN: usize = 100_000;
-
 /// True if the goal holds, and false if only the whole analysis can tell. `analysis` must have the
 /// anomalies of single reads.
 pub(crate) fn proves(

@@ -25,14 +25,19 @@ const THEIR_FILES: &str = "mkdir -p /srv/data/sub; cd /srv/data
 fn forced(hosts: &Hosts, line: &str) -> Command {
     let open = if line == "deploy" { " --insecure" } else { "" };
     let line = format!("cluster {line}{open} --system ./idle.yaml --force --on hosts.yaml");
+    confirmed(hosts, &line)
+}
+
+/// A command that gets the cluster's name when it asks for it.
+fn confirmed(hosts: &Hosts, line: &str) -> Command {
     let name = hosts.folder.path().file_name().expect("a name").display();
-    let mut command = hosts.ordeal(&line);
+    let mut command = hosts.ordeal(line);
     command.input(format!("{name}\n"));
     command
 }
 
 fn uninstall(hosts: &Hosts) -> Output {
-    hosts.ordeal("uninstall --on hosts.yaml --yes").exits(0)
+    confirmed(hosts, "uninstall --on hosts.yaml --yes --force").exits(0)
 }
 
 /// All lines of the user's that are outside Ordeal's folder.

@@ -293,7 +293,12 @@ impl<'a> Decider<'a> {
         }
         let is_vague = |it: Signal| it.source == Source::Generic || outcomes == Outcomes::FAIL;
         decision.basis = match decisive {
-            _ if !shape.has_end || decision.subject.is_some() => Basis::Settled,
+            _ if !shape.has_end => Basis::Settled,
+            // A field that nobody has named may still say what has failed.
+            Some(it) if it.is_bare_failure() && error.is_none() && type_.is_none() => {
+                Basis::Unexplained
+            }
+            _ if decision.subject.is_some() => Basis::Settled,
             None if condition.is_some() || shape.answer == Answer::False => Basis::Settled,
             None if type_.is_some() => Basis::Affirmed,
             _ if type_.is_some() => Basis::Settled,
