@@ -163,7 +163,7 @@ impl fmt::Display for Leadership {
                 None => Ok(()),
             }
         } else if after.is_empty() {
-            f.write_str("the leadership did not move: no node reported a leader at the end")
+            f.write_str("no node reported a leader at the end")
         } else {
             write!(f, "the leadership did not move from {before}")
         }

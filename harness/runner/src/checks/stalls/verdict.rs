@@ -8,7 +8,7 @@ use ordeal_control::names;
 use ordeal_playbook::Availability;
 use ordeal_store::verdict::{
     AVAILABILITY, Incident, NodeEvidence, OutageRecord, PROGRESS, Promiser, Property, PropertyKind,
-    Stall, StallDoubt, StallPromise, Violation,
+    ServerError, Stall, StallDoubt, StallPromise, Violation,
 };
 use ordeal_yaml::units::Span;
 
@@ -16,6 +16,7 @@ use crate::tally::Counts;
 
 const ERRORS_NAMED: usize = 3;
 const NODES_QUOTED: usize = 3;
+const LINES_SEARCHED: usize = 1_000;
 const LINES_QUOTED: usize = 2;
 
 /// What a node has logged from a time on.
@@ -220,7 +221,10 @@ fn evidence(stall: &Stall, summary: String, logs: Logs<'_>) -> NodeEvidence {
     }
 
     let quoted = stall.nodes.iter().take(NODES_QUOTED).flat_map(|node| {
-        let lines = logs(node, stall.from_ns).into_iter().take(LINES_QUOTED);
+        // Errors say more than the routine lines that come before them.
+        let lines = logs(node, stall.from_ns).into_iter().take(LINES_SEARCHED);
+        let (errors, others): (Vec<_>, Vec<_>) = lines.partition(|it| ServerError::is_in(it));
+        let lines = errors.into_iter().chain(others).take(LINES_QUOTED);
         lines.map(move |line| format!("{node}: {line:.300}"))
     });
     NodeEvidence {

@@ -35,6 +35,11 @@ pub struct ServerError {
 }
 
 impl ServerError {
+    /// True if a line of a log has the level of an error, or a graver one.
+    pub fn is_in(line: &str) -> bool {
+        line::Line::read(line).rank >= line::Rank::Error
+    }
+
     /// The cause of a process's end. `log` is what that process has written.
     pub fn of_exit(log: &str, code: u8) -> Option<ServerError> {
         let entries = entry::parse(log);
