@@ -213,6 +213,11 @@ pub(super) trait FaultKind: Sync {
         None
     }
 
+    /// For a fault with two stages: what the first one does, while the nodes still run undisturbed. `copied /data/*`.
+    fn preparation(&self) -> Option<String> {
+        None
+    }
+
     /// True if the fault can be installed while a trigger has frozen the daemon.
     fn works_when_frozen(&self) -> bool {
         self.layer().is_some()

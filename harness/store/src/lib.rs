@@ -11,6 +11,7 @@
 pub mod checking;
 mod commit;
 pub mod exit;
+pub mod hunts;
 pub mod logs;
 pub mod record;
 mod secrecy;
@@ -308,20 +309,10 @@ pub fn merge(store: &Path, other: &Path) -> Result<usize> {
         bail!("there is no store at {}", other.display());
     }
     let merged = merge_runs(store, other)? + sweeps::merge(store, other)?;
-    for page in hunt_pages(other).filter(|it| !store.join(it).exists()) {
+    for page in hunts::pages(other).filter(|it| !store.join(it).exists()) {
         fs::copy(other.join(&page), store.join(&page))?;
     }
     Ok(merged)
-}
-
-/// The file names of the hunts' pages. A link could lead out of the store, and is left out.
-pub fn hunt_pages(store: &Path) -> impl Iterator<Item = String> {
-    let entries = fs::read_dir(store).into_iter().flatten().flatten();
-    entries
-        .filter(|it| it.file_type().is_ok_and(|it| it.is_file()))
-        .filter(|it| it.path().extension().is_some_and(|it| it == "html"))
-        .filter_map(|it| it.file_name().into_string().ok())
-        .filter(|it| it.starts_with("hunt-"))
 }
 
 fn merge_runs(store: &Path, other: &Path) -> Result<usize> {

@@ -15,6 +15,9 @@ pub const RECORDED: &str = "recorded";
 /// The file with a line for each attempt at a state.
 pub const STATES: &str = "states.jsonl";
 
+/// The file with the result of a sweep, from which its page is drawn.
+pub const SUMMARY: &str = "summary.json";
+
 fn is_sweep(folder: &Path) -> bool {
     let is_folder = |path: &Path| path.symlink_metadata().is_ok_and(|it| it.is_dir());
     let name = folder.file_name().unwrap_or_default().to_string_lossy();
@@ -61,6 +64,14 @@ pub fn name_of(path: &str) -> String {
     }
 }
 
+/// The inverse of [`name_of`].
+pub fn path_of(name: &str) -> String {
+    match name.split_once('@') {
+        Some((run, sweep)) => format!("{sweep}/{RUNS}/{run}"),
+        None => name.to_owned(),
+    }
+}
+
 /// The run with a name from [`all_runs`]. Never follows a link, and never leaves the store.
 pub fn find_run(store: &Path, name: &str) -> Option<RunFolder> {
     find(store, name).or_else(|| {
@@ -79,8 +90,7 @@ pub(super) fn merge(store: &Path, other: &Path) -> Result<usize> {
         // Links may lead to any file of this machine.
         let read = |path: PathBuf| fs::read(&path).ok().filter(|_| !path.is_symlink());
         // Before the runs, so that a sweep in progress names no run that was not copied.
-        let files =
-            [RECORDED, STATES, "summary.json", "report.html"].map(|it| (it, read(from.join(it))));
+        let files = [RECORDED, STATES, SUMMARY, "report.html"].map(|it| (it, read(from.join(it))));
         merged += merge_runs(&to.join(RUNS), &from.join(RUNS))?;
         let recording = |folder: &Path| {
             let name = String::from_utf8(files[0].1.clone()?).ok()?;

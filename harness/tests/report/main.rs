@@ -2,8 +2,11 @@
 
 mod browser;
 mod fixture;
+mod judge;
 mod page;
+mod server;
 mod site;
+mod states;
 mod summaries;
 #[path = "../support/mod.rs"]
 mod support;

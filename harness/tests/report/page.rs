@@ -183,3 +183,96 @@ fn a_history_file_gets_a_page_with_its_proof_and_its_timeline() {
         browser.expect("!/seed|ordeal replay|Coverage/.test(document.body.innerText)");
     }
 }
+
+#[test]
+fn the_address_is_the_view_and_back_undoes_a_step() {
+    let Some(mut browser) = Browser::start() else {
+        return;
+    };
+    browser.open_report(&Plan::broken("address", Broken::StaleRead).write());
+    let search = "$('#logs [type=search]')";
+    let steps = [
+        ("$('#jump-violation').click()".to_owned(), "from="),
+        (
+            "$('[name=key]').value = 'k3', $('[name=key]').onchange()".to_owned(),
+            "key=k3",
+        ),
+        (
+            "$('nav [href=\"#logs\"]').click()".to_owned(),
+            "section=logs",
+        ),
+        (
+            format!("{search}.value = 'won', {search}.oninput()"),
+            "search=won",
+        ),
+    ];
+    let shown = format!("$('#status').innerText + $('[name=key]').value + {search}.value");
+
+    let mut views = Vec::new();
+    for (action, saved) in &steps {
+        views.push(browser.eval(&shown));
+        browser.eval(action);
+        browser.expect(&format!("location.hash.includes('{saved}')"));
+    }
+    browser.expect("/from=.*key=k3/.test(location.hash)");
+    let last = browser.eval(&shown);
+    browser.eval("window.isOldPage = true, location.reload()");
+    browser.expect(&format!("!window.isOldPage && {shown} == {last}"));
+
+    for view in views.iter().rev() {
+        let address = browser.eval("location.href");
+        browser.eval("history.back()");
+        browser.expect(&format!("location.href != {address} && {shown} == {view}"));
+    }
+}
+
+#[test]
+fn stalls_two_leaders_and_gaps_are_shown() {
+    let Some(mut browser) = Browser::start() else {
+        return;
+    };
+    let folder = Plan::new("troubles").write();
+    let mut results = crate::support::read_json(&folder.join("results.json"));
+    results["figures"]["stalls"] = json!([{
+        "from_ns": 25_000_000_000_u64, "until_ns": 37_000_000_000_u64, "starved_ns": 0, "nodes": [],
+        "has_ended": true, "errors": {},
+    }]);
+    results["gaps"] = json!([{
+        "kind": "log", "subject": "the log of n1", "cause": "it was replaced", "next_step": "",
+    }]);
+    std::fs::write(folder.join("results.json"), results.to_string()).expect("it is ours");
+
+    browser.open_report(&folder);
+    browser.click("#jump-leaders");
+    browser.expect_text("#events", "17.800 s\t\tn2 and n5 claim to lead");
+    browser.click("#jump-stall");
+    browser.expect_text("#events", "no write succeeded for 12 s");
+    browser.expect_text("#harness", "the log of n1");
+}
+
+#[test]
+fn a_history_file_keeps_its_times_its_values_and_its_nemesis() {
+    let Some(mut browser) = Browser::start() else {
+        return;
+    };
+    let folder = crate::support::Folder::new();
+    let (large, other) = (9_007_199_254_740_993_u64, 9_007_199_254_740_995_u64);
+    // Each of the two transactions reads the write of the other.
+    let history = format!(
+        r#"{{:time 25000000 :process 0 :type :invoke :f :txn :value [[:w "a,b" {large}] [:r "c" nil]]}}
+{{:time 30000000 :process 1 :type :invoke :f :txn :value [[:w "c" {other}] [:r "a,b" nil]]}}
+{{:time 40000000 :process :nemesis :type :info :f :start-partition :value :majority}}
+{{:time 70000000 :process 0 :type :ok :f :txn :value [[:w "a,b" {large}] [:r "c" {other}]]}}
+{{:time 80000000 :process 1 :type :ok :f :txn :value [[:w "c" {other}] [:r "a,b" {large}]]}}
+"#
+    );
+    folder.write("a.edn", history);
+    let line = "check a.edn --model rw-register --html a.html";
+    folder.ordeal(line).exits(1);
+
+    browser.open(&format!("file://{}", folder.join("a.html").display()));
+    browser.expect_text(".graph", &format!("write of {large} to a,b"));
+    browser.expect_text(".graph", &format!("write a,b = {large}; read c → {other}"));
+    browser.expect_text(".ends", "0.025");
+    browser.expect_text("#events", "nemesis: start-partition");
+}

@@ -2,77 +2,17 @@
 
 use std::fmt::Write as _;
 use std::fs;
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{BufRead, BufReader};
 use std::os::unix::process::CommandExt as _;
-use std::path::PathBuf;
-use std::process::{Child, Command};
+use std::process::Command;
 
 use ordeal_checker::history::segments;
 use serde_json::json;
-use tempfile::TempDir;
 
 use crate::browser::Browser;
 use crate::fixture::{Broken, Plan};
+use crate::server::Server;
 use crate::support::{Run, assert_contains, has_root, install, ordeal, read_json};
-
-struct Server {
-    store: TempDir,
-    process: Child,
-    address: String,
-}
-
-impl Server {
-    fn start() -> Self {
-        let store = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a folder");
-        let mut process = ordeal("serve --listen 127.0.0.1:0 --store")
-            .arg(store.path())
-            .start();
-        let mut url = String::new();
-        BufReader::new(process.stderr.as_mut().expect("a pipe"))
-            .read_line(&mut url)
-            .expect("text");
-        let address = url.split('/').nth(2).expect("a URL").to_owned();
-        Self {
-            store,
-            process,
-            address,
-        }
-    }
-
-    fn add(&self, plan: &Plan) -> PathBuf {
-        let folder = self.store.path().join(plan.name);
-        fs::rename(plan.write(), &folder).expect("both are in one file system");
-        folder
-    }
-
-    /// Adds a run of the campaign `bugs` that is expected to find a bug.
-    fn add_to_campaign(&self, plan: &Plan, bug: &str) {
-        let file = self.add(plan).join("run.json");
-        let mut run = read_json(&file);
-        run["mark"] = json!({"campaign": "bugs", "number": 1, "of": 2, "labels": {"bug": bug},
-            "expected": "invalid"});
-        fs::write(file, run.to_string()).expect("the folder is ours");
-    }
-
-    fn url(&self, path: &str) -> String {
-        format!("http://{}/{path}", self.address)
-    }
-
-    fn get(&self, path: &str, host: &str) -> String {
-        let mut stream = std::net::TcpStream::connect(&self.address).expect("it listens");
-        write!(stream, "GET {path} HTTP/1.0\r\nHost: {host}\r\n\r\n").expect("it reads");
-        let mut response = String::new();
-        stream.read_to_string(&mut response).expect("it answers");
-        response
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
-}
 
 #[test]
 fn only_the_owner_and_the_token_get_pages() {
@@ -184,7 +124,7 @@ fn a_hunt_folds_its_runs_and_the_page_of_its_finding_draws_the_proof() {
     browser.open(&server.url(""));
     browser.expect_text(
         "#searches",
-        "Hunt on raft-node, 2026-11-21 21:58\t1 run\t1 invalid",
+        "Hunt on raft-node, 2026-11-21 21:58\t1 run\t1 invalid\tinvalid first pass: 7%",
     );
     browser.expect_text("#searches", "Shrinking and retests on raft-node");
     browser.expect("$$('[name=run]').length == 1 && $('[value=by-a-user]')");
@@ -282,7 +222,10 @@ fn only_the_store_is_served_and_only_under_its_own_name() {
         let link = inside.join(folder).join("link");
         fs::create_dir_all(inside.join(folder)).expect("the folder is ours");
         std::os::unix::fs::symlink(outside.join("run.json"), &link).expect("a link");
-        assert_eq!(status("/run/inside/", "localhost"), "404", "{folder}");
+        let page = server.get("/run/inside/", "localhost");
+        assert_contains(&page, &["link is a symbolic link"]);
+        assert!(!page.contains("id=\"data\""), "{folder}");
+        assert_eq!(status("/run/inside/logs/link", "localhost"), "404");
         fs::remove_file(link).expect("the folder is ours");
     }
 }

@@ -120,6 +120,10 @@ impl Damage {
 }
 
 impl FaultKind for Damage {
+    fn preparation(&self) -> Option<String> {
+        (self.how == DamageKind::Rollback).then(|| format!("copied {}", self.files))
+    }
+
     fn works_when_frozen(&self) -> bool {
         self.how != DamageKind::Rollback
     }

@@ -283,6 +283,11 @@ impl Fault {
         self.as_kind().needs_leader()
     }
 
+    /// For a fault with two stages: what the first one does, while the nodes still run undisturbed.
+    pub fn preparation(&self) -> Option<String> {
+        self.as_kind().preparation()
+    }
+
     /// True if the fault can be installed while a daemon is frozen. Other faults need one that responds.
     pub fn works_when_frozen(&self) -> bool {
         self.as_kind().works_when_frozen()

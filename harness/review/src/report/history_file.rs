@@ -6,7 +6,7 @@ use std::io::{BufWriter, Write};
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
-use ordeal_checker::history::{History, Op, Type, segments};
+use ordeal_checker::history::{History, Op, Process, Type, segments};
 use ordeal_store::record::RunRecord;
 use ordeal_store::verdict::{Figures, Property, Results};
 
@@ -28,7 +28,14 @@ pub fn page_of_history(
     let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
     let mut copy = BufWriter::new(File::create(folder.path().join(segments::FILE))?);
     let mut by_index = HashMap::new();
-    for (op, time) in history.ops().zip(times) {
+    for (mut op, time) in history.ops().zip(times) {
+        // The other times of a fault are on the history's clock. If that is not the page's, the fault begins with its line.
+        if op.process == Process::Nemesis
+            && time != op.time
+            && let Some(fields) = op.value.as_object_mut()
+        {
+            fields.retain(|name, _| !["began_ns", "at_ns"].contains(&name.as_str()));
+        }
         by_index.insert((op.index, op.type_ == Type::Invoke), time);
         serde_json::to_writer(&mut copy, &Op { time, ..op })?;
         copy.write_all(b"\n")?;
@@ -84,18 +91,22 @@ pub fn page_of_history(
     Report::new(folder.path(), RunRecord::default(), results)?.render(Hosting::File, Some(&file))
 }
 
-/// The times at which the ops are drawn: from 0, and in their order. False if they are only positions.
+/// The times at which the ops are drawn, in their order. False if they are only positions.
 fn times(history: &History) -> (Vec<u64>, bool) {
     let recorded = || history.rows().map(|op| op.time);
     let (first, count) = (recorded().min().unwrap_or(0), history.len() as u64);
-    if !recorded().is_sorted() || recorded().max().unwrap_or(0) - first < count * RESOLUTION_NS {
+    let length = recorded().max().unwrap_or(0) - first;
+    if !recorded().is_sorted() || length < count * RESOLUTION_NS {
         return ((0..count).map(|row| row * STEP_NS).collect(), false);
     }
+
+    // The axis begins at 0. Times that would leave most of it empty, such as dates, count from the first op.
+    let origin = if first <= length { 0 } else { first };
     let mut last = 0_u64;
     let times = recorded().enumerate().map(|(row, time)| {
         // The page orders ops with the same time by their indexes.
         let is_moved = row > 0 && history.index(row) < history.index(row - 1);
-        last = (time - first).max(last.saturating_add(u64::from(is_moved) * RESOLUTION_NS));
+        last = (time - origin).max(last.saturating_add(u64::from(is_moved) * RESOLUTION_NS));
         last
     });
     (times.collect(), true)

@@ -28,7 +28,7 @@ pub use analysis::usual_lines::words;
 pub use formats::axis::Linear;
 pub use formats::json::JsonReport;
 pub use formats::markdown::escape;
-pub use formats::page::{Hosting, STYLE, content_security_policy};
+pub use formats::page::{Hosting, LIVE_SCRIPT, STYLE, content_security_policy};
 pub use history_file::page_of_history;
 pub use text::{clip, many, plain, seconds, shell_word, short, text};
 
@@ -149,10 +149,28 @@ pub(crate) fn template_engine() -> minijinja::Environment<'static> {
     let mut engine = minijinja::Environment::new();
     engine.set_auto_escape_callback(|_| minijinja::AutoEscape::Html);
     engine.add_filter("thousands", text::count);
+    engine.add_filter("prose", prose);
     engine
         .add_template("proof.html", include_str!("formats/templates/proof.html"))
         .expect("a valid template");
     engine
+}
+
+/// Shows the parts of one of Ordeal's sentences that are in backticks as code.
+fn prose(text: &str) -> minijinja::Value {
+    if text.matches('`').count() % 2 == 1 {
+        return text.into();
+    }
+    let parts = text.split('`').map(minijinja::HtmlEscape);
+    let parts = parts.zip([false, true].into_iter().cycle());
+    let html = parts.map(|(part, is_code)| {
+        if is_code {
+            format!("<code>{part}</code>")
+        } else {
+            part.to_string()
+        }
+    });
+    minijinja::Value::from_safe_string(html.collect())
 }
 
 pub fn render_template(source: &str, values: minijinja::Value) -> Result<String> {

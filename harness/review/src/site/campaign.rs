@@ -6,8 +6,8 @@ use ordeal_store::record::Mark;
 use ordeal_store::verdict::Results;
 use serde::Serialize;
 
-use super::summary::RunSummary;
-use crate::campaign::{CampaignRun, without_repeats};
+use super::summary::{RunState, RunSummary};
+use crate::campaign::{CampaignRun, Stored, without_repeats};
 
 /// These labels come first, in this order.
 const LEADING_LABELS: [&str; 4] = ["bug", "system", "setting", "promise"];
@@ -16,6 +16,9 @@ const LEADING_LABELS: [&str; 4] = ["bug", "system", "setting", "promise"];
 pub(super) struct Campaign<'a> {
     labels: Vec<&'a String>,
     rows: Vec<Row<'a>>,
+    planned: usize,
+    /// The number of planned runs without results.
+    missing: usize,
 }
 
 #[derive(Debug, Serialize)]
@@ -34,7 +37,8 @@ impl<'a> Campaign<'a> {
     /// `runs` must have the newest run first.
     pub(super) fn new(runs: &[&'a RunSummary]) -> Self {
         let mut groups = BTreeMap::new();
-        let counted = counted(runs);
+        let stored = stored(runs);
+        let counted = counted(runs, &stored);
         for &run in runs {
             if let Some(mark) = &run.mark
                 && counted.contains(&run.run)
@@ -58,30 +62,44 @@ impl<'a> Campaign<'a> {
         Self {
             labels,
             rows: rows.collect(),
+            planned: stored.of,
+            missing: stored.missing(),
         }
     }
 }
 
-/// The names of the runs that count: one for each combination and seed, chosen as by `ordeal runs
-/// --campaign`. If none has results, the newest one is shown.
-fn counted(runs: &[&RunSummary]) -> BTreeSet<String> {
-    let (mut names, mut finished) = (BTreeMap::new(), Vec::new());
-    for run in runs.iter().rev() {
-        if let Some(mark) = &run.mark {
-            names.insert((mark.labels.clone(), run.seed), run.run.clone());
-        }
+/// The finished runs, as `ordeal runs --campaign` counts them.
+fn stored(runs: &[&RunSummary]) -> Stored {
+    let mut finished = Vec::new();
+    for run in runs.iter().rev().filter(|it| it.state != RunState::Damaged) {
         if let Ok(record) = run.folder.read_json("run.json") {
             finished.extend(CampaignRun::read(&run.folder, record));
         }
     }
-    for run in without_repeats(finished) {
-        names.insert((run.labels, run.seed), run.run);
+    let marks = runs.iter().flat_map(|it| &it.mark);
+    Stored {
+        runs: without_repeats(finished),
+        of: marks.map(|it| it.of).max().unwrap_or(0),
+        ..Stored::default()
     }
-    names.into_values().collect()
+}
+
+/// The names of the runs that count: one for each combination and seed. If none has results, the newest one is shown.
+fn counted(runs: &[&RunSummary], stored: &Stored) -> BTreeSet<String> {
+    let mut names = BTreeMap::new();
+    for run in runs.iter().rev() {
+        if let Some(mark) = &run.mark {
+            names.insert((&mark.labels, run.seed), &run.run);
+        }
+    }
+    for run in &stored.runs {
+        names.insert((&run.labels, Some(run.seed)), &run.run);
+    }
+    names.into_values().cloned().collect()
 }
 
 fn row<'a>(mark: &'a Mark, runs: Vec<&'a RunSummary>) -> Row<'a> {
-    let invalid = runs.iter().filter(|run| run.verdict == "invalid");
+    let invalid = runs.iter().filter(|run| run.state == RunState::Invalid);
     let invalid: Vec<Results> = invalid
         .filter_map(|run| run.folder.read_json("results.json").ok())
         .collect();
@@ -94,7 +112,7 @@ fn row<'a>(mark: &'a Mark, runs: Vec<&'a RunSummary>) -> Row<'a> {
                 let symptom = mark.symptom.as_ref();
                 symptom.is_none_or(|symptom| results.has_symptom(symptom))
             }),
-            _ => runs.iter().all(|run| run.verdict == expected),
+            _ => runs.iter().all(|run| <&str>::from(run.state) == expected),
         },
         finding: invalid.iter().find_map(Results::finding),
         proven_after: invalid

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Result;
 use ordeal_store::RunFolder;
 use ordeal_store::record::{RunRecord, Setup};
-use ordeal_store::verdict::{Property, Results, Resumed};
+use ordeal_store::verdict::{Figures, Property, Results, Resumed};
 use serde::Serialize;
 
 /// A value of two runs.
@@ -147,21 +147,22 @@ fn resumptions(a: &Results, b: &Results) -> Vec<Difference> {
 
 fn figures(a: &Results, b: &Results) -> Vec<Difference> {
     let (a, b) = (&a.figures, &b.figures);
+    let (rate_a, rate_b) = match (a.headline, b.headline) {
+        (Some(a), Some(b)) => (a.throughput, b.throughput),
+        _ => (a.rate, b.rate),
+    };
     let mut all = vec![
-        number("operations per second", a.rate, b.rate, ""),
+        number("throughput", rate_a, rate_b, "/s"),
         number("operations ok", a.ok as f64, b.ok as f64, ""),
         number("operations fail", a.fail as f64, b.fail as f64, ""),
         number("operations info", a.info as f64, b.info as f64, ""),
     ];
-    if let (Some(a), Some(b)) = (a.headline, b.headline) {
-        all.push(number("throughput", a.throughput, b.throughput, "/s"));
-    }
-    all.push(number(
-        "longest outage",
-        a.longest_outage_ms,
-        b.longest_outage_ms,
-        " ms",
-    ));
+    let [outage_a, outage_b] = [a, b].map(Figures::known_outage_ms);
+    let show = |ms: Option<f64>| ms.map_or("unknown".into(), |it| format!("{it:.0} ms"));
+    all.push(match outage_a.zip(outage_b) {
+        Some((a, b)) => number("longest outage", a, b, " ms"),
+        None => text("longest outage", &show(outage_a), &show(outage_b)),
+    });
     if let (Some(a), Some(b)) = (a.recovery_ms, b.recovery_ms) {
         all.push(number("recovery", a, b, " ms"));
     }

@@ -1,9 +1,9 @@
-//! The files of a store that are served as they are: logs, and the pages of hunts and sweeps.
+//! The files of a store that are served as they are: logs, and the pages of hunts whose values are missing.
 
 use std::fs;
 use std::path::Path;
 
-use ordeal_store::{hunt_pages, sweeps};
+use ordeal_store::{hunts, sweeps};
 
 /// A store can come from elsewhere, so its files may run no script and load nothing.
 pub(super) const POLICY: &str = "sandbox; default-src 'none'; style-src 'unsafe-inline'";
@@ -12,10 +12,7 @@ pub(super) const POLICY: &str = "sandbox; default-src 'none'; style-src 'unsafe-
 pub(super) fn searches(store: &Path) -> Vec<String> {
     let sweeps = sweeps::folders(store)
         .filter_map(|it| Some(format!("{}/report.html", it.file_name()?.to_str()?)));
-    hunt_pages(store)
-        .chain(sweeps)
-        .filter(|it| is_plain(&store.join(it)))
-        .collect()
+    hunts::pages(store).chain(sweeps).collect()
 }
 
 fn is_plain(file: &Path) -> bool {

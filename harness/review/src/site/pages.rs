@@ -1,20 +1,18 @@
 //! The pages about several runs.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 
 use anyhow::Result;
 use minijinja::context;
 use minijinja::value::{Serde, Value};
-use ordeal_store::RunFolder;
 
 use super::campaign::Campaign;
 use super::comparison::compare;
 use super::render::render;
-use super::searches;
-use super::summary::{RunSummary, findings};
+use super::summary::{RunSummary, StoreView};
+use super::{searches, trend};
 use crate::findings::State;
-use crate::report::{Linear, Report, short};
+use crate::report::Report;
 
 const RUNS_PER_PAGE: usize = 200;
 
@@ -23,12 +21,8 @@ pub(super) type Query = Vec<(String, String)>;
 
 /// The findings, the searches and the other runs. `query` can select a `search`, a `finding`, a `playbook`, a `system` and a
 /// `verdict`, and then also shows the runs of searches. A static page has no forms.
-pub(super) fn index(
-    all: &[RunSummary],
-    store: &Path,
-    query: &Query,
-    is_static: bool,
-) -> Result<String> {
+pub(super) fn index(store: &StoreView<'_>, query: &Query, is_static: bool) -> Result<String> {
+    let all = &store.runs;
     let mut links: BTreeMap<&str, BTreeMap<String, &str>> = BTreeMap::new();
     for (file, overview) in overviews(all) {
         let (kind, name) = match overview {
@@ -39,7 +33,7 @@ pub(super) fn index(
     }
     let mut choices: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
     for run in all {
-        for (name, value) in properties(run) {
+        for (name, value) in properties(run).into_iter().filter(|it| !it.1.is_empty()) {
             choices.entry(name).or_default().insert(value.to_owned());
         }
     }
@@ -51,14 +45,14 @@ pub(super) fn index(
         let wanted = filter.get(name).copied().unwrap_or_default();
         wanted.is_empty() || value == wanted
     };
-    let mut searches = searches::of(store, all);
+    let mut searches = searches::of(store);
     let mut runs = Vec::from_iter(all);
     if let Some(key) = filter.get("search") {
         searches.retain(|it| it.key == *key);
         runs = searches.iter().flat_map(|it| it.runs.clone()).collect();
     }
     runs.retain(|run| properties(run).into_iter().all(fits));
-    let mut findings = findings(all)?;
+    let mut findings = Vec::from_iter(&store.findings);
     if let Some(id) = filter.get("finding") {
         findings.retain(|it| it.id == *id);
         runs.retain(|run| findings.iter().any(|it| it.runs.contains(&run.run)));
@@ -126,7 +120,7 @@ fn properties(run: &RunSummary) -> [(&'static str, &str); 3] {
     [
         ("playbook", &run.playbook),
         ("system", &run.system),
-        ("verdict", run.verdict),
+        ("verdict", run.state.into()),
     ]
 }
 
@@ -145,7 +139,7 @@ pub(super) fn overviews(runs: &[RunSummary]) -> BTreeMap<String, Overview<'_>> {
     };
     let mut all = BTreeMap::new();
     for run in runs {
-        if !run.is_trial {
+        if !run.is_trial && run.measured.is_some() {
             all.insert(file("trend", &run.playbook), Overview::Trend(&run.playbook));
         }
         if let Some(mark) = &run.mark {
@@ -161,7 +155,7 @@ pub(super) fn overviews(runs: &[RunSummary]) -> BTreeMap<String, Overview<'_>> {
 impl Overview<'_> {
     pub(super) fn render(self, runs: &[RunSummary]) -> Result<String> {
         match self {
-            Overview::Trend(playbook) => trend(runs, playbook),
+            Overview::Trend(playbook) => trend::page(runs, playbook),
             Overview::Campaign(name) => {
                 let is_part =
                     |run: &&RunSummary| run.mark.as_ref().is_some_and(|it| it.campaign == name);
@@ -185,9 +179,27 @@ fn campaign_title(name: &str) -> &str {
     }
 }
 
-/// Two runs side by side.
-pub(super) fn comparison(first: &RunFolder, second: &RunFolder) -> Result<String> {
-    let rows = compare(first, second)?;
+/// Two runs side by side, or a notice if these are not two runs with results.
+pub(super) fn comparison(selected: &[RunSummary]) -> Result<String> {
+    let notice = |text: String| {
+        let values = context! { state => "not compared", text };
+        render(include_str!("templates/notice.html"), "Comparison", values)
+    };
+    // The list shows the newest run first.
+    let [second, first] = selected else {
+        let count = selected.len();
+        return notice(format!(
+            "A comparison needs two runs, and you have selected {count}."
+        ));
+    };
+    if let Some(obstacle) = selected.iter().find_map(|it| it.obstacle.clone()) {
+        return notice(obstacle);
+    }
+    let (first, second) = (&first.folder, &second.folder);
+    let rows = match compare(first, second) {
+        Ok(rows) => rows,
+        Err(error) => return notice(format!("Ordeal {error:#}.")),
+    };
     let charts = vec![
         Report::read(first.path())?.svg()?,
         Report::read(second.path())?.svg()?,
@@ -198,68 +210,4 @@ pub(super) fn comparison(first: &RunFolder, second: &RunFolder) -> Result<String
         "Comparison",
         context! { charts, first, second, rows },
     )
-}
-
-/// The runs of one playbook over time.
-fn trend(runs: &[RunSummary], playbook: &str) -> Result<String> {
-    let mut runs = runs.to_vec();
-    runs.retain(|run| run.playbook == playbook && !run.is_trial && run.ops > 0);
-    runs.reverse();
-    let mut charts = vec![
-        chart(
-            "Throughput (answered operations per second)",
-            &runs,
-            |run| run.rate,
-        ),
-        chart("Latency, 99th percentile (ms)", &runs, |run| run.p99_ms),
-        chart("Longest outage (ms)", &runs, |run| run.outage_ms),
-    ];
-    for (name, measure) in [
-        (
-            "Longest time until writes resumed after a fault (ms)",
-            (|run| run.resumed?.writes_ms) as fn(&RunSummary) -> _,
-        ),
-        (
-            "Longest time until reads resumed after a fault (ms)",
-            |run| run.resumed?.reads_ms,
-        ),
-    ] {
-        let measured = runs
-            .iter()
-            .filter(|it| measure(it).is_some())
-            .cloned()
-            .collect::<Vec<_>>();
-        if !measured.is_empty() {
-            charts.push(chart(name, &measured, |run| {
-                measure(run).unwrap_or_default()
-            }));
-        }
-    }
-    let title = format!("Trend of {playbook}");
-    let runs = Value::from(Serde(&runs));
-    render(
-        include_str!("templates/trend.html"),
-        &title,
-        context! { runs, charts },
-    )
-}
-
-fn chart(name: &'static str, runs: &[RunSummary], measure: impl Fn(&RunSummary) -> f64) -> Value {
-    let top = runs.iter().map(&measure).fold(1.0, f64::max);
-    let y = Linear {
-        top: top * 1.05,
-        from: 160.0,
-        to: 10.0,
-    };
-    let step = 980.0 / runs.len().max(2) as f64;
-    let dots = runs.iter().enumerate().map(|(at, run)| {
-        context! {
-            x => (80.0 + step * (at as f64 + 0.5)).round(),
-            y => y.place(measure(run)),
-            run => run.run.as_str(),
-            verdict => run.verdict,
-            label => short(measure(run)),
-        }
-    });
-    context! { name, ticks => Serde(y.ticks(4, short)), dots => dots.collect::<Vec<_>>() }
 }

@@ -1,12 +1,16 @@
 //! Folds the runs that a hunt, a sweep or another search has made into one row of the first page.
 
-use std::collections::{BTreeMap, HashMap};
-use std::path::Path;
+use std::collections::{BTreeMap, BTreeSet};
 
-use serde::{Deserialize, Serialize};
+use anyhow::Result;
+use ordeal_store::sweeps;
+use serde::Serialize;
 
 use super::files;
-use super::summary::RunSummary;
+use super::hunt::{Activity, HuntView};
+use super::summary::{RunState, RunSummary, StoreView};
+use super::sweep::SweepView;
+use crate::report::{Hosting, PAGE};
 
 #[derive(Default, Serialize)]
 pub(super) struct Search<'a> {
@@ -16,78 +20,135 @@ pub(super) struct Search<'a> {
     system: String,
     /// Its own page, by its path in the store.
     page: Option<String>,
-    /// The start of its first run, or else the time of its page.
+    /// True if the store has only that page as it was written, which is served but not exported.
+    is_page_stored: bool,
+    /// The start of its first run.
     started: String,
-    verdicts: BTreeMap<&'static str, usize>,
+    /// Its verdict, or `running`, `killed`, `unfinished` or `damaged`.
+    state: Option<&'static str>,
+    progress: Option<String>,
+    /// The number of its runs in each state.
+    counts: Vec<(RunState, usize)>,
     #[serde(skip)]
     pub(super) runs: Vec<&'a RunSummary>,
 }
 
-/// Some of the values of a hunt's page. Earlier releases list no runs, and a merged store has only the page.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct HuntValues {
-    system: String,
-    runs: Vec<String>,
-}
-
-/// The searches of a store, the latest first. `all` are its runs in that order.
-pub(super) fn of<'a>(store: &Path, all: &'a [RunSummary]) -> Vec<Search<'a>> {
-    let pages = files::searches(store);
-    let mut searches: BTreeMap<String, Search<'_>> = BTreeMap::new();
-    let mut hunt_of = HashMap::new();
-    for page in ordeal_store::hunt_pages(store) {
-        let file = store.join(&page);
-        let values =
-            files::read(&file.with_extension("json")).and_then(|it| serde_json::from_str(&it).ok());
-        let HuntValues { system, runs } = values.unwrap_or_default();
-        hunt_of.extend(runs.into_iter().map(|run| (run, page.clone())));
-        let written = file
-            .metadata()
-            .and_then(|it| it.modified())
-            .map(humantime::format_rfc3339_seconds);
-        let started = written
-            .map(|it| format!("{it}").replace('T', " "))
-            .unwrap_or_default();
-        let hunt = Search {
-            key: page.clone(),
-            kind: "Hunt",
-            system,
-            page: Some(page.clone()),
-            started,
-            ..Search::default()
-        };
-        searches.insert(page, hunt);
-    }
-    for run in all.iter().filter(|it| it.is_trial) {
-        let hunt = hunt_of.get(&run.run).map(|page| ("Hunt", page.clone()));
-        // The sweep of a hunt has a row of its own too, for its page.
-        let sweep = run
-            .run
-            .split_once('@')
-            .map(|(_, sweep)| ("Sweep", format!("{sweep}/report.html")));
-        let other = (hunt.is_none() && sweep.is_none()).then(|| {
-            let kind = if run.is_repetition {
-                "Shrinking and retests"
-            } else {
-                "Other searches"
-            };
-            (kind, format!("{kind} {} {:.10}", run.system, run.started))
-        });
-        for (kind, key) in [hunt, sweep, other].into_iter().flatten() {
-            let search = searches.entry(key).or_insert_with_key(|key| Search {
-                key: key.clone(),
-                kind,
-                system: run.system.clone(),
-                page: pages.contains(key).then(|| key.clone()),
-                ..Search::default()
-            });
-            search.started.clone_from(&run.started);
-            *search.verdicts.entry(run.verdict).or_default() += 1;
-            search.runs.push(run);
+impl<'a> Search<'a> {
+    fn new(kind: &'static str, key: String, runs: Vec<&'a RunSummary>) -> Self {
+        let mut counts = BTreeMap::new();
+        for run in &runs {
+            *counts.entry(run.state).or_default() += 1;
+        }
+        let first = runs.iter().rfind(|it| it.state != RunState::Damaged);
+        Self {
+            key,
+            kind,
+            system: first.map(|it| it.system.clone()).unwrap_or_default(),
+            started: first.map(|it| it.started.clone()).unwrap_or_default(),
+            counts: counts.into_iter().collect(),
+            runs,
+            ..Self::default()
         }
     }
-    let mut searches: Vec<_> = searches.into_values().collect();
-    searches.sort_by(|one, other| other.started.cmp(&one.started));
+
+    fn of_hunt(store: &'a StoreView<'a>, page: &str) -> Self {
+        let without_runs = Self {
+            page: Some(page.to_owned()),
+            is_page_stored: true,
+            ..Self::new("Hunt", page.to_owned(), Vec::new())
+        };
+        match HuntView::read(store, page) {
+            Ok(Some(hunt)) => Self {
+                system: hunt.system().to_owned(),
+                page: Some(page.to_owned()),
+                state: Some(match hunt.activity {
+                    Activity::Running => "running",
+                    Activity::Killed => "killed",
+                    Activity::Stopped => hunt.verdict().name(),
+                }),
+                progress: hunt.progress(),
+                ..Self::new("Hunt", page.to_owned(), hunt.runs.clone())
+            },
+            Ok(None) => without_runs,
+            Err(error) => without_runs.damaged(&error),
+        }
+    }
+
+    fn of_sweep(store: &'a StoreView<'a>, name: &str) -> Self {
+        let is_own = |run: &&RunSummary| run.run.split_once('@').is_some_and(|it| it.1 == name);
+        let page = format!("{name}/{PAGE}");
+        let runs = store.runs.iter().filter(is_own).collect();
+        let row = Self::new("Sweep", page.clone(), runs);
+        match SweepView::read(store, name) {
+            Ok(Some(sweep)) => Self {
+                page: Some(page),
+                state: Some(sweep.verdict.name()),
+                progress: Some(sweep.progress()),
+                ..row
+            },
+            Ok(None) => Self {
+                state: Some("unfinished"),
+                ..row
+            },
+            Err(error) => row.damaged(&error),
+        }
+    }
+
+    fn damaged(self, error: &anyhow::Error) -> Self {
+        Self {
+            page: None,
+            state: Some("damaged"),
+            progress: Some(format!("{error:#}")),
+            ..self
+        }
+    }
+
+    /// The path of its page, unless the site cannot draw that.
+    pub(super) fn drawn_page(&self) -> Option<&str> {
+        self.page.as_deref().filter(|_| !self.is_page_stored)
+    }
+}
+
+/// The searches of a store, the latest first. The sweep of a hunt has a row of its own too, for its page.
+pub(super) fn of<'a>(store: &'a StoreView<'a>) -> Vec<Search<'a>> {
+    let hunts = ordeal_store::hunts::pages(store.path).map(|page| Search::of_hunt(store, &page));
+    let mut searches: Vec<Search<'_>> = hunts.collect();
+    for folder in sweeps::folders(store.path) {
+        let name = folder.file_name().unwrap_or_default().to_string_lossy();
+        searches.push(Search::of_sweep(store, &name));
+    }
+
+    // The other trials have one row for each kind, system and day.
+    let folded = searches.iter().flat_map(|it| &it.runs);
+    let folded: BTreeSet<&String> = folded.map(|it| &it.run).collect();
+    let mut others: BTreeMap<(&'static str, String), Vec<&RunSummary>> = BTreeMap::new();
+    for run in &store.runs {
+        if !run.is_trial || folded.contains(&run.run) {
+            continue;
+        }
+        let kind = if run.is_repetition {
+            "Shrinking and retests"
+        } else {
+            "Other searches"
+        };
+        let key = format!("{kind} {} {:.10}", run.system, run.started);
+        others.entry((kind, key)).or_default().push(run);
+    }
+    let others = others.into_iter();
+    searches.extend(others.map(|((kind, key), runs)| Search::new(kind, key, runs)));
+
+    searches.sort_by(|one, other| (&other.started, &other.key).cmp(&(&one.started, &one.key)));
     searches
+}
+
+/// Draws the page of a hunt or a sweep, by its path in the store. None if there is no such page, or only a stored one.
+pub(super) fn page(store: &StoreView<'_>, path: &str, hosting: Hosting) -> Result<Option<String>> {
+    if !files::searches(store.path).iter().any(|it| it == path) {
+        return Ok(None);
+    }
+    let page = match path.split_once('/') {
+        Some((sweep, _)) => SweepView::read(store, sweep)?.map(|it| it.page(hosting)),
+        None => HuntView::read(store, path)?.map(|it| it.page(hosting)),
+    };
+    page.transpose()
 }

@@ -17,15 +17,14 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use ordeal_store::RunFolder;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 
 use super::access::Access;
 use super::pages::{self, Query};
-use super::summary::{RunSummary, findings, runs};
-use super::{files, finding, hunt};
-use crate::report::{Hosting, Report, content_security_policy};
+use super::summary::{RunSummary, StoreView, runs};
+use super::{files, finding, run, searches};
+use crate::report::{Hosting, content_security_policy};
 
 /// How many pages are rendered at the same time.
 const PAGES_MAX: usize = 4;
@@ -119,6 +118,10 @@ async fn answer(
                 is_html = true;
                 (StatusCode::OK, page)
             }
+            Ok(Ok(Some(Content::Missing(page)))) => {
+                is_html = true;
+                (StatusCode::NOT_FOUND, page)
+            }
             Ok(Ok(Some(Content::StoredPage(page)))) => {
                 (is_html, policy) = (true, files::POLICY.into());
                 (StatusCode::OK, page)
@@ -168,6 +171,8 @@ fn is_own(host: &str, address: SocketAddr) -> bool {
 
 enum Content {
     Page(String),
+    /// A page that says what is not there.
+    Missing(String),
     StoredPage(String),
     Text(String),
     /// The name of the run to go to.
@@ -175,76 +180,73 @@ enum Content {
 }
 
 /// Neither a name nor a link may lead out of the store.
-fn find_run(store: &Path, name: &str) -> Option<RunFolder> {
-    ordeal_store::sweeps::find_run(store, name).filter(|run| RunSummary::read(name, run).is_some())
+fn find_run(store: &Path, name: &str) -> Option<RunSummary> {
+    let folder = ordeal_store::sweeps::find_run(store, name)?;
+    Some(RunSummary::read(name, &folder))
 }
 
 fn content(store: &Path, path: &str, query: &Query) -> Result<Option<Content>> {
     let parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
-    let text =
-        |run: &str, file: &str| files::read(&find_run(store, run)?.file(file)).map(Content::Text);
-    let go_to = |run: String| find_run(store, &run).map(|_| Content::Run(run));
+    let text = |run: &str, file: &str| {
+        let run = find_run(store, run).filter(|it| it.obstacle.is_none())?;
+        files::read(&run.folder.file(file)).map(Content::Text)
+    };
+    let go_to = |run: String| Some(Content::Run(run));
+    let path = parts.join("/");
     Ok(match parts[..] {
         ["run", run, "logs", log] => text(run, &format!("logs/{log}")),
+        ["run", run] | ["run", run, "index.html"] => Some(run_page(store, run, query)?),
         [first, ..]
             if (first.starts_with("hunt-") || first.starts_with("sweep-"))
-                && files::searches(store).contains(&parts.join("/")) =>
+                && files::searches(store).contains(&path) =>
         {
-            let file = store.join(parts.join("/"));
-            let current = hunt::served(&file).transpose()?.map(Content::Page);
-            current.or_else(|| files::read(&file).map(Content::StoredPage))
+            let drawn = searches::page(&StoreView::read(store)?, &path, Hosting::Server)?;
+            let stored = || files::read(&store.join(&path)).map(Content::StoredPage);
+            drawn.map(Content::Page).or_else(stored)
         }
-        // The links of those pages.
+        // The links of stored pages.
         [run, "report.html"] => go_to(run.into()),
         [sweep, "runs", run, "report.html"] => go_to(format!("{run}@{sweep}")),
         [sweep, "runs", run, file @ "playbook.yaml"] => text(&format!("{run}@{sweep}"), file),
-        _ => page(store, &parts, query)?.map(Content::Page),
+        [] => page(store, "index.html", query)?.map(Content::Page),
+        [file] => page(store, file, query)?.map(Content::Page),
+        _ => None,
     })
 }
 
-/// Renders the page at a path. Returns `None` if there is none.
-fn page(store: &Path, parts: &[&str], query: &Query) -> Result<Option<String>> {
-    let run = |name: &str| find_run(store, name);
-    let index = || pages::index(&runs(store)?, store, query, false).map(Some);
-    match parts[..] {
-        [] | ["index.html"] => index(),
-        ["compare.html"] => {
-            let names = query.iter().filter(|(name, _)| name == "run");
-            let selected: Vec<RunFolder> = names.filter_map(|(_, name)| run(name)).collect();
-            match &selected[..] {
-                // The list shows the newest run first.
-                [second, first] => pages::comparison(first, second).map(Some),
-                _ => index(),
-            }
-        }
-        [file] if file.starts_with("finding-") => {
-            let all = findings(&runs(store)?)?;
-            let is_meant = |id: &String| finding::file_name(id) == file;
-            let renamed = || all.iter().find(|it| it.former_ids.iter().any(is_meant));
-            let meant = all.iter().find(|it| is_meant(&it.id)).or_else(renamed);
-            meant.map(|it| finding::page(store, it, &all)).transpose()
-        }
-        [file] => {
-            let runs = runs(store)?;
-            let overview = pages::overviews(&runs).remove(file);
-            overview.map(|overview| overview.render(&runs)).transpose()
-        }
-        ["run", name] | ["run", name, "index.html"] => {
-            let Some(run) = run(name) else {
-                return Ok(None);
-            };
-            let at = query.iter().find(|(name, _)| name == "at");
-            // The stored page is never served: a store can come from elsewhere, with any script in
-            // it.
-            let mut report =
-                Report::read_at(run.path(), at.and_then(|(_, second)| second.parse().ok()))?;
-            if report.results().verdict != ordeal_checker::Verdict::Valid {
-                report.findings = finding::links(&findings(&runs(store)?)?, name);
-            }
-            Ok(Some(report.hosted_html(Hosting::Server)?))
-        }
-        _ => Ok(None),
+fn run_page(store: &Path, name: &str, query: &Query) -> Result<Content> {
+    let Some(summary) = find_run(store, name) else {
+        return run::deleted(name).map(Content::Missing);
+    };
+    // The findings need all runs of the store, and a valid run has none.
+    let findings = if summary.occurrences.is_empty() {
+        Vec::new()
+    } else {
+        StoreView::read(store)?.findings
+    };
+    let at = query.iter().find(|(name, _)| name == "at");
+    let second = at.and_then(|(_, second)| second.parse().ok());
+    run::page(&summary, &findings, Hosting::Server, second).map(Content::Page)
+}
+
+/// Renders a page that is about several runs. Returns `None` if there is none.
+fn page(store: &Path, file: &str, query: &Query) -> Result<Option<String>> {
+    if file == "compare.html" {
+        let names = query.iter().filter(|(name, _)| name == "run");
+        let selected = names.filter_map(|(_, name)| find_run(store, name));
+        return pages::comparison(&selected.collect::<Vec<_>>()).map(Some);
     }
+
+    let store = StoreView::read(store)?;
+    let page = if file == "index.html" {
+        Some(pages::index(&store, query, false))
+    } else if let Some(id) = finding::id_in(file) {
+        store.finding(id).map(|it| finding::page(&store, it))
+    } else {
+        let overview = pages::overviews(&store.runs).remove(file);
+        overview.map(|overview| overview.render(&store.runs))
+    };
+    page.transpose()
 }
 
 fn percent_decode(path: &str) -> String {

@@ -72,6 +72,9 @@ pub(super) struct HuntFinding {
     pub(super) reason: String,
     /// True if `--known` matches it, or the list of known findings has it.
     pub(super) known: bool,
+    /// The first of these two reasons.
+    #[serde(skip)]
+    pub(super) is_known_by_pattern: bool,
     /// The build on which `retest` has found it fixed, unless it is back.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) fixed_in: Option<String>,
@@ -316,11 +319,13 @@ impl StoreView {
         let runs = seen
             .iter()
             .filter(|it| is_searched(it.1) == is_searched(first_run));
+        let is_known_by_pattern = is_matched && uncovered.is_empty();
         Some(HuntFinding {
+            is_known_by_pattern,
             verdict: first.failure.verdict(),
             failure: first.failure.clone(),
             reason: told.reason.clone(),
-            known: (is_matched && uncovered.is_empty()) || finding.state == State::Known,
+            known: is_known_by_pattern || finding.state == State::Known,
             uncovered,
             runs: runs.map(|it| it.1.path.clone()).collect(),
             seen: seen.len(),

@@ -29,6 +29,7 @@ mod summary;
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -38,6 +39,7 @@ use ordeal_launch::launcher::{FinishedRun, Place};
 use ordeal_launch::trials::{Build, Labs, Pool, doubt};
 use ordeal_playbook::Playbook;
 use ordeal_review::findings::known::Known;
+use ordeal_review::site::SceneRuns;
 use ordeal_runner::{Plan, Progress};
 use ordeal_store::verdict::failure::Failure;
 use ordeal_store::{RunFolder, sweeps};
@@ -179,6 +181,10 @@ pub struct Hunter {
     /// When this command first worked on each pass, and how much of that was done then.
     passes_begun: BTreeMap<Pass, (Instant, usize)>,
     scenes: Scenes,
+    /// By the name of the scene.
+    scene_runs: BTreeMap<String, SceneRuns>,
+    /// Tells the site that the hunt is running.
+    announcement: Option<File>,
     /// The number of latest runs in which the harness failed.
     harness_failures: u32,
     pub summary: Summary,
@@ -239,6 +245,8 @@ impl Hunter {
             view: StoreView::default(),
             passes_begun: BTreeMap::new(),
             scenes,
+            scene_runs: BTreeMap::new(),
+            announcement: None,
             basics: (BTreeSet::new(), BTreeSet::new()),
             summary,
         };
@@ -319,6 +327,9 @@ impl Hunter {
                     && kinds.iter().all(|kind| struck().any(|it| it.kind == *kind))
             }),
         };
+        for account in &record.scenes {
+            account.note_run(&sweeps::name_of(&run), &mut self.scene_runs);
+        }
         if has_met_goal {
             self.found_in.get_or_insert(run);
         }

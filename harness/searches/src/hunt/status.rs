@@ -5,6 +5,7 @@ use std::time::Instant;
 use anyhow::Result;
 use ordeal_control::digest::sha256;
 use ordeal_store::exit::Exit;
+use ordeal_store::hunts;
 use serde_json::json;
 
 use super::passes::{self, Effort, Pass, PassProgress};
@@ -141,25 +142,33 @@ impl Hunter {
         if self.summary.store.runs == 0 && !is_running {
             return Ok(());
         }
+        let store = &self.place.store;
+        let name = format!("hunt-{:.8}.html", sha256(self.tracks[0].id.as_bytes()));
+        let file = store.join(&name);
+        if is_running && self.announcement.is_none() {
+            self.announcement = Some(hunts::announce(&file)?);
+        }
+
         let summary = &self.summary;
+        let known_by_pattern = summary.findings.iter().filter(|it| it.is_known_by_pattern);
         let values = json!({
             "hunt": summary,
             "system": self.tracks[0].plan.system.definition.name,
-            "verdict": page::verdict(summary.exit()),
-            "headline": summary.headline(),
+            "is_conclusive": summary.is_conclusive(),
+            "caveat": summary.caveat(),
+            "known_by_pattern": known_by_pattern.map(|it| &it.id).collect::<Vec<_>>(),
             "progress": summary.pass.as_ref().map(ToString::to_string),
             "gaps": summary.troubles().collect::<Vec<_>>(),
             "strikes": scenes::KINDS,
             "grid": self.scenes.grid(),
+            "scene_runs": self.scene_runs,
             "runs": self.view.names(),
             "is_running": is_running,
         });
-        let file = self.place.store.join(format!(
-            "hunt-{:.8}.html",
-            sha256(self.tracks[0].id.as_bytes())
-        ));
         page::write(&file.with_extension("json"), &values.to_string())?;
-        page::write(&file, &ordeal_review::site::hunt_page(&values)?)?;
+        page::write(&file, &ordeal_review::site::hunt_page(store, &name)?)?;
+
+        self.announcement.take_if(|_| !is_running);
         self.summary.page = Some(file);
         Ok(())
     }

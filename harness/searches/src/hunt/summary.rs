@@ -168,35 +168,42 @@ impl Summary {
                 .iter()
                 .any(|it| !it.known && it.verdict == verdict)
         };
-        let doubts = self.undecided + self.unconfirmed.len() + self.cut_short.len();
         if has(Verdict::Invalid) {
             Exit::Invalid
-        } else if doubts > 0
-            || has(Verdict::Unknown)
-            || self.is_unfinished
-            || self.gaps.iter().any(Gap::is_decisive)
-            || !self.has_had_a_fault()
-        {
+        } else if has(Verdict::Unknown) || !self.is_conclusive() {
             Exit::Unknown
         } else {
             Exit::Valid
         }
     }
 
-    pub(super) fn headline(&self) -> String {
-        let counts = format!(
-            "{} in {}.",
-            many(self.findings.len(), "finding"),
-            many(self.store.runs, "run")
-        );
-        match self.store.runs {
-            0 => "This hunt has had no run in this store.".into(),
-            _ if self.gaps.iter().any(Gap::is_decisive) => {
-                format!("{counts} The hunt is incomplete.")
-            }
-            _ if self.has_had_a_fault() || !self.findings.is_empty() => counts,
-            _ => format!("{counts} No fault has had an effect, so the hunt proves nothing."),
+    /// True if the hunt would be valid without its findings.
+    pub(super) fn is_conclusive(&self) -> bool {
+        let doubts = self.undecided + self.unconfirmed.len() + self.cut_short.len();
+        doubts == 0
+            && !self.is_unfinished
+            && !self.gaps.iter().any(Gap::is_decisive)
+            && self.has_had_a_fault()
+    }
+
+    /// Why the hunt proves less than its counts suggest.
+    pub(super) fn caveat(&self) -> Option<&'static str> {
+        if self.gaps.iter().any(Gap::is_decisive) {
+            Some("The hunt is incomplete.")
+        } else if !self.has_had_a_fault() && self.findings.is_empty() {
+            Some("No fault has had an effect, so the hunt proves nothing.")
+        } else {
+            None
         }
+    }
+
+    pub(super) fn headline(&self) -> String {
+        if self.store.runs == 0 {
+            return "This hunt has had no run in this store.".into();
+        }
+        let findings = many(self.findings.len(), "finding");
+        let caveat = self.caveat().map(|it| format!(" {it}")).unwrap_or_default();
+        format!("{findings} in {}.{caveat}", many(self.store.runs, "run"))
     }
 
     fn write_finding(&self, f: &mut fmt::Formatter<'_>, at: usize) -> fmt::Result {

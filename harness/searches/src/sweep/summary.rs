@@ -6,7 +6,6 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
-use minijinja::value::{Serde, Value};
 use ordeal_checker::Verdict;
 use ordeal_launch::Place;
 use ordeal_review::findings::known::Known;
@@ -31,6 +30,8 @@ use crate::page;
 #[derive(Debug, Default, Serialize)]
 pub struct Summary {
     verdict: &'static str,
+    /// The verdict with its reason, in a sentence.
+    headline: String,
     /// `etcd 3.4.16 on 1 node`
     system: String,
     /// True if every state was tried.
@@ -339,23 +340,10 @@ impl Summary {
         self.verdict = page::verdict(self.exit());
         self.is_complete = self.total.states > 0 && self.total.states_tried == self.total.states;
         (self.recorded_run, self.page) = (recorded.path().to_owned(), folder.join("report.html"));
-        let values = minijinja::context! {
-            sweep => Value::from(Serde(&self)),
-            headline => self.headline(),
-            is_file => true,
-            // The paths of runs are canonical, and the page links to them from this folder.
-            folder => format!("{}/", folder.canonicalize()?.display()),
-        };
-        let html = ordeal_review::site::render(
-            include_str!("page.html"),
-            &format!("Sweep of {}", self.system),
-            values,
-        )?;
-        page::write(&self.page, &html)?;
-        page::write(
-            &folder.join("summary.json"),
-            &serde_json::to_string_pretty(&self)?,
-        )?;
+        self.headline = self.headline();
+        let stored = serde_json::to_string_pretty(&self)?;
+        page::write(&folder.join(sweeps::SUMMARY), &stored)?;
+        page::write(&self.page, &ordeal_review::site::sweep_page(folder)?)?;
         ordeal_store::hand_over(folder);
         Ok(self)
     }

@@ -190,6 +190,17 @@ pub struct Figures {
     pub headline: Option<Headline>,
 }
 
+impl Figures {
+    /// The length of the longest outage. None if a longer one may be hidden in a time in which no client asked, and for a run that
+    /// has stored no figures.
+    pub fn known_outage_ms(&self) -> Option<f64> {
+        let may_be_longer = self
+            .longest_unasked_ms
+            .is_some_and(|ms| ms > self.longest_outage_ms);
+        (self.ops > 0 && !may_be_longer).then_some(self.longest_outage_ms)
+    }
+}
+
 /// The figures over all operations that a report begins with.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Headline {

@@ -25,6 +25,8 @@ pub(crate) struct Cluster {
     /// Each node's polls, in order. Empty if the system has no leader.
     sightings: BTreeMap<String, Vec<Sighting>>,
     pub(crate) is_traced: bool,
+    /// True if the system has several groups, each with a leader of its own.
+    pub(super) has_groups: bool,
     pub(crate) memberships: Vec<Membership>,
     /// In the order they began.
     pub faults: Vec<FaultView>,
@@ -34,8 +36,8 @@ pub(crate) struct Cluster {
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Role {
     #[serde(rename = "start", serialize_with = "serialize_seconds")]
-    start_ns: u64,
-    name: String,
+    pub(super) start_ns: u64,
+    pub(super) name: String,
     term: Option<u64>,
 }
 
@@ -58,6 +60,7 @@ impl Cluster {
                 name: cluster.polled_role(&status, has_leaders).to_owned(),
                 term: status.gauges.get("term").map(|term| *term as u64),
             };
+            cluster.has_groups |= status.groups.is_some_and(|groups| groups.all > 1);
             if has_leaders {
                 cluster.add_sighting(&status);
             }

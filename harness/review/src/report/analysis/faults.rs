@@ -9,6 +9,7 @@ use super::operation::Line;
 use crate::report::text::{clip, serialize_seconds};
 
 const DESCRIPTION_BYTES_MAX: usize = 400;
+const OTHER_LINES_MAX: usize = 500;
 
 /// A row of the table of faults, and a bar on the timeline.
 #[allow(clippy::struct_excessive_bools, reason = "they are independent")]
@@ -24,6 +25,9 @@ pub(crate) struct FaultView {
     /// See [`FaultRecord::action`].
     #[serde(skip)]
     pub(crate) action: String,
+    /// For a fault with two stages: what the first one did. The second strikes when the fault is verified.
+    #[serde(skip)]
+    pub(crate) preparation: Option<String>,
     #[serde(skip)]
     pub(crate) losses: Vec<String>,
     #[serde(skip)]
@@ -56,7 +60,7 @@ pub(crate) struct FaultView {
 impl FaultView {
     fn new(fault: &FaultRecord, log: &FaultLog) -> Self {
         let logged = log
-            .0
+            .by_id
             .get(&fault.id)
             .filter(|it| it.start_ns == fault.start_ns);
         let open_end_ns = if fault.is_effective() { u64::MAX } else { 0 };
@@ -65,6 +69,7 @@ impl FaultView {
             targets: fault.targets.clone(),
             description: fault.description(),
             action: fault.action.clone(),
+            preparation: fault.settled.as_ref().and_then(|it| it.fault.preparation()),
             losses: fault.losses_in_words().collect(),
             trigger: fault.trigger.clone(),
             resumed: fault.resumed,
@@ -86,8 +91,16 @@ impl FaultView {
         self.healed && self.end_ns == 0
     }
 
+    /// When it began to disturb the nodes.
+    pub(crate) fn strike_ns(&self) -> u64 {
+        match self.preparation {
+            Some(_) => self.verified_ns.min(self.end_ns),
+            None => self.start_ns,
+        }
+    }
+
     pub(crate) fn is_active(&self, at_ns: u64) -> bool {
-        self.installed && (self.start_ns..=self.end_ns).contains(&at_ns)
+        self.installed && (self.strike_ns()..=self.end_ns).contains(&at_ns)
     }
 
     pub(crate) fn affects(&self, node: &str) -> bool {
@@ -101,7 +114,7 @@ pub(crate) fn views(records: &[FaultRecord], log: &FaultLog, run_end_ns: u64) ->
     let numbered = FaultRecord::as_numbered(records).into_iter();
     let mut faults: Vec<FaultView> = numbered.map(|it| FaultView::new(it, log)).collect();
     if records.is_empty() {
-        faults.extend(log.0.values().cloned());
+        faults.extend(log.by_id.values().cloned());
         faults.retain(|fault| fault.installed || fault.kind != BY_HAND);
         faults.sort_by_key(|fault| fault.start_ns);
     }
@@ -114,9 +127,20 @@ pub(crate) fn views(records: &[FaultRecord], log: &FaultLog, run_end_ns: u64) ->
     faults
 }
 
-/// The faults according to the history, by id.
+/// The faults according to the history.
 #[derive(Debug, Default)]
-pub(crate) struct FaultLog(BTreeMap<u64, FaultView>);
+pub(crate) struct FaultLog {
+    by_id: BTreeMap<u64, FaultView>,
+    /// The first lines that another nemesis has written, such as Jepsen's. They do not say which of them belong together.
+    pub(crate) other_lines: Vec<NemesisLine>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct NemesisLine {
+    #[serde(rename = "start", serialize_with = "serialize_seconds")]
+    time_ns: u64,
+    text: String,
+}
 
 /// The value of a `start-` or `stop-` line of the nemesis.
 #[derive(Deserialize)]
@@ -138,6 +162,13 @@ struct Action {
 impl FaultLog {
     pub(crate) fn add(&mut self, line: &Line<'_>) {
         let Ok(action) = serde_json::from_str::<Action>(&line.value) else {
+            if self.other_lines.len() < OTHER_LINES_MAX {
+                let text = format!("nemesis: {} {}", line.f, line.value);
+                self.other_lines.push(NemesisLine {
+                    time_ns: line.time,
+                    text: clip(text.trim_end(), DESCRIPTION_BYTES_MAX),
+                });
+            }
             return;
         };
         let time_ns = action.at_ns.unwrap_or(line.time);
@@ -154,8 +185,8 @@ impl FaultLog {
                 installed: true,
                 ..FaultView::default()
             };
-            self.0.insert(action.id, fault);
-        } else if let Some(fault) = self.0.get_mut(&action.id) {
+            self.by_id.insert(action.id, fault);
+        } else if let Some(fault) = self.by_id.get_mut(&action.id) {
             (fault.end_ns, fault.healed) = (time_ns, true);
             fault.installed = action.installed.unwrap_or(true);
         }

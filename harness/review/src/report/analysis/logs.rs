@@ -76,6 +76,7 @@ pub fn notable(folder: &Folder) -> BTreeMap<String, Vec<String>> {
         "error ",
         "error:",
         "error]",
+        "severe",
         "fatal",
         "ftl]",
         "panic",

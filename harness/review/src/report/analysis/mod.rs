@@ -17,4 +17,5 @@ pub(super) mod summary;
 mod suspects;
 pub(super) mod tested;
 pub(super) mod timeline;
+pub(super) mod troubles;
 pub(super) mod usual_lines;

@@ -11,6 +11,7 @@ use serde_json::Value;
 use super::cluster::Cluster;
 use super::findings::{operations, qualifier, shortened};
 use super::operation::{Line, Operation};
+use crate::report::text::text;
 
 const BARS_MAX: usize = 60;
 const LIST_VALUES_MAX: usize = 8;
@@ -28,9 +29,33 @@ pub(crate) struct Proof {
     bars_left_out: usize,
     /// The checker's names for the transactions, and the dependencies between them.
     transactions: Vec<Transaction>,
-    dependencies: Vec<Dependency>,
+    dependencies: Vec<Arrow>,
     /// The longest legal orders of the operations, and where each gets stuck.
     orders: Vec<PartialOrder>,
+}
+
+/// A dependency with its values as text, because JavaScript rounds large integers.
+#[derive(Debug, Serialize)]
+struct Arrow {
+    kind: String,
+    from: Option<usize>,
+    to: Option<usize>,
+    key: Option<String>,
+    value: Option<String>,
+    next: Option<String>,
+}
+
+impl Arrow {
+    fn new(dependency: &Dependency) -> Self {
+        Self {
+            kind: dependency.kind.clone(),
+            from: dependency.from,
+            to: dependency.to,
+            key: dependency.key.as_ref().map(text),
+            value: dependency.value.as_ref().map(Value::to_string),
+            next: dependency.next.as_ref().map(Value::to_string),
+        }
+    }
 }
 
 #[derive(Debug, Serialize)]
@@ -87,7 +112,7 @@ pub(crate) fn proof(finding: &Finding, cluster: &Cluster) -> Proof {
         bars,
         bars_left_out,
         transactions: finding.transactions.clone(),
-        dependencies: finding.dependencies.clone(),
+        dependencies: finding.dependencies.iter().map(Arrow::new).collect(),
         orders: finding.orders.clone(),
     }
 }

@@ -1,6 +1,6 @@
 //! The story of an invalid run: what was done, what the node said, and what the clients saw, up to the first symptom.
 
-use ordeal_checker::findings::Finding;
+use ordeal_checker::findings::{Finding, Kind};
 use ordeal_store::verdict::failure::Failure;
 use ordeal_store::verdict::{Outage, Property, RECOVERY, Trigger};
 use schemars::JsonSchema;
@@ -58,7 +58,7 @@ pub(crate) fn of(report: &Report) -> Vec<Event> {
     tell(report, &symptoms(report))
 }
 
-/// The earliest failure, and then the next one that is the worst of its property.
+/// The earliest failure, and then the one that the headline names, or else the next that is the worst of its property.
 pub(crate) fn symptoms(report: &Report) -> Vec<Symptom> {
     let results = report.results();
     let failures = Failure::all(results);
@@ -80,10 +80,9 @@ pub(crate) fn symptoms(report: &Report) -> Vec<Symptom> {
     all.sort_by_key(|it| it.time_ns);
     let mut all = all.into_iter();
     let first = all.next();
-    first
-        .into_iter()
-        .chain(all.find(|it| failures.contains(&it.failure)))
-        .collect()
+    let later = all.filter(|it| failures.contains(&it.failure));
+    let second = later.min_by_key(|it| Some(&it.failure) != failures.first());
+    first.into_iter().chain(second).collect()
 }
 
 /// The story that leads to the first of these symptoms.
@@ -98,16 +97,18 @@ pub(crate) fn tell(report: &Report, symptoms: &[Symptom]) -> Vec<Event> {
         .filter(|it| it.installed || it.may_have_acted);
     let struck = struck.filter(|it| it.start_ns <= last.time_ns);
     let (before, between): (Vec<_>, Vec<_>) = struck.partition(|it| it.start_ns <= first.time_ns);
-    let write = first
-        .circumstances
-        .as_ref()
-        .and_then(|it| it.write.as_ref());
+    let write = symptoms
+        .iter()
+        .find_map(|it| it.circumstances.as_ref()?.write.as_ref());
     let answering = first.finding.ops.iter().filter_map(|op| op.node.as_ref());
     let nodes: Vec<String> = first.evidence.nodes().chain(answering).cloned().collect();
     let focus = Focus {
         nodes: &nodes,
         proven_ns: first.time_ns,
-        written_ns: write.map(|it| it.0),
+        written_ns: first
+            .circumstances
+            .as_ref()
+            .and_then(|it| Some(it.write.as_ref()?.0)),
     };
     let (told, others) = focus.choose(before);
     let mut events = Vec::from_iter(write.map(|(time_ns, text, _)| Event::at(*time_ns, text)));
@@ -119,8 +120,13 @@ pub(crate) fn tell(report: &Report, symptoms: &[Symptom]) -> Vec<Event> {
     }
     events.extend([others, between].iter().filter_map(|it| left_out(it)));
     let answer = write.and_then(|(time_ns, _, node)| Some((*time_ns, node.as_ref()?)));
+    events.extend(told.iter().filter_map(|it| {
+        let (preparation, nodes) = (it.preparation.as_ref()?, it.targets.join(", "));
+        let text = format!("Ordeal {preparation} on {nodes}.");
+        Some(Event::at(it.start_ns, &text))
+    }));
     events.extend(told.iter().map(|it| {
-        let period = it.start_ns..it.end_ns;
+        let period = it.strike_ns()..it.end_ns;
         let by_victim =
             answer.filter(|(_, node)| it.outage == Some(Outage::Down) && it.targets.contains(node));
         Event {
@@ -155,7 +161,7 @@ fn left_out(faults: &[&FaultView]) -> Option<Event> {
 /// A fault without its counters and patterns.
 fn plainly(fault: &FaultView) -> String {
     let (what, nodes) = (&fault.action, fault.targets.join(", "));
-    let lasted = duration_ns(fault.end_ns - fault.start_ns);
+    let lasted = duration_ns(fault.end_ns - fault.strike_ns());
     let what = match (&*fault.kind, fault.outage) {
         ("partition", _) => format!("The network was split for {lasted}: {what}"),
         ("kill", _) => format!("Ordeal killed {nodes}"),
@@ -178,7 +184,8 @@ fn plainly(fault: &FaultView) -> String {
         (fault.outage == Some(Outage::Down) && fault.healed)
             .then(|| format!("; restart after {lasted}"))
     };
-    let losses = (!fault.losses.is_empty()).then(|| format!(" {}.", fault.losses.join("; ")));
+    let losses = (!fault.losses.is_empty())
+        .then(|| format!(" The largest losses: {}.", fault.losses.join("; ")));
     let details = [moment, restart, Some(".".into()), losses];
     what + &details.into_iter().flatten().collect::<String>()
 }
@@ -239,7 +246,8 @@ impl Symptom {
             ),
             (_, Some(it)) if !evidence.is_observed() => match &it.answers {
                 Some(answers) => {
-                    format!("The clients saw a violation ({}): {answers}", finding.name)
+                    let (name, extent) = (&finding.name, extent_of_loss(finding));
+                    format!("The clients saw a violation ({name}): {answers}{extent}")
                 }
                 None => format!("The clients saw a violation: {}", evidence.reason),
             },
@@ -251,6 +259,15 @@ impl Symptom {
             ..Event::at(self.time_ns, &text)
         }
     }
+}
+
+/// ` In all, 312 writes were lost.` Empty for other anomalies, and for a single write.
+fn extent_of_loss(finding: &Finding) -> String {
+    if finding.kind != Kind::LostWrite || finding.count < 2 {
+        return String::new();
+    }
+    let bound = if finding.is_minimum { "at least " } else { "" };
+    format!(" In all, {bound}{} writes were lost.", count(finding.count))
 }
 
 /// What an outage meant for the clients.

@@ -322,22 +322,18 @@ fn outage_figure(stored: &Figures) -> Figure {
         );
     }
 
-    // A longer outage may be hidden in the time in which nobody asked.
-    let unasked_ms = stored
-        .longest_unasked_ms
-        .filter(|ms| *ms > stored.longest_outage_ms);
-    let value = match unasked_ms {
-        Some(ms) => {
+    let value = match stored.known_outage_ms() {
+        Some(ms) if ms > 0.0 => time(ms),
+        Some(_) => "none".into(),
+        None => {
             if stored.longest_outage.is_some() {
                 notes[0] = format!("at least {} {}", time(stored.longest_outage_ms), notes[0]);
             }
-            notes.insert(0, format!("no client asked for {}", time(ms)));
+            if let Some(ms) = stored.longest_unasked_ms {
+                notes.insert(0, format!("no client asked for {}", time(ms)));
+            }
             "unknown".into()
         }
-        // A run that has not ended has stored no figures.
-        None if stored.ops == 0 => "unknown".into(),
-        None if stored.longest_outage_ms == 0.0 => "none".into(),
-        None => time(stored.longest_outage_ms),
     };
     Figure {
         name: "Longest outage",

@@ -50,8 +50,13 @@ const SCRIPT: &str = concat!(
     include_str!("assets/events.js"),
     include_str!("assets/logs.js"),
     include_str!("assets/proof.js"),
+    include_str!("assets/live.js"),
+    include_str!("assets/address.js"),
     include_str!("assets/controls.js"),
 );
+
+/// The part of it that reloads a page.
+pub const LIVE_SCRIPT: &str = include_str!("assets/live.js");
 
 /// The part of it that draws a proof, for a page without a timeline.
 pub(super) const PROOF_SCRIPT: &str = concat!(
@@ -85,13 +90,13 @@ pub struct HistoryFile {
 
 /// Allows only our own scripts and style sheet, and no requests.
 pub fn content_security_policy() -> String {
-    static HASHES: LazyLock<[String; 3]> = LazyLock::new(|| {
-        [SCRIPT, PROOF_SCRIPT, STYLE].map(|text| BASE64.encode(Sha256::digest(text)))
+    static HASHES: LazyLock<[String; 4]> = LazyLock::new(|| {
+        [SCRIPT, PROOF_SCRIPT, LIVE_SCRIPT, STYLE].map(|text| BASE64.encode(Sha256::digest(text)))
     });
-    let [script, proof, style] = &*HASHES;
+    let [script, proof, live, style] = &*HASHES;
     format!(
-        "default-src 'none'; script-src 'sha256-{script}' 'sha256-{proof}'; style-src 'sha256-{style}'; \
-         img-src data:; base-uri 'none'; form-action 'self'"
+        "default-src 'none'; script-src 'sha256-{script}' 'sha256-{proof}' 'sha256-{live}'; \
+         style-src 'sha256-{style}'; img-src data:; base-uri 'none'; form-action 'self'"
     )
 }
 
@@ -143,6 +148,7 @@ impl Report {
                     assertions => Serde(assertion_rows(results)),
                     assertion_count => results.assertions.len(),
                     harness => Serde(&results.harness),
+                    gaps => results.other_gaps().map(ToString::to_string).collect::<Vec<_>>(),
                     faults => fault_rows.collect::<Vec<_>>(),
                     faults_left_out => self.cluster.faults.len() - data.faults.len(),
                     functions => Serde(timeline.functions.iter().map(series_row).collect::<Vec<_>>()),

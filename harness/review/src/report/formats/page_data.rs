@@ -9,13 +9,14 @@ use crate::report::Report;
 use crate::report::analysis::circumstances::Circumstances;
 use crate::report::analysis::cluster::Role;
 use crate::report::analysis::excerpt::{Excerpt, ExcerptView, script_json};
-use crate::report::analysis::faults::FaultView;
+use crate::report::analysis::faults::{FaultView, NemesisLine};
 use crate::report::analysis::logs::Logs;
 use crate::report::analysis::operation::CONDITION_ERRORS;
 use crate::report::analysis::proof::Proof;
 use crate::report::analysis::reported;
 use crate::report::analysis::series::{Columns, Series};
 use crate::report::analysis::story;
+use crate::report::analysis::troubles::{self, Trouble};
 use crate::report::folder::json_lines;
 use crate::report::text::{clip, seconds};
 
@@ -43,6 +44,8 @@ pub(super) struct PageData<'a> {
     /// True if there were too many roles, configurations or faults, and the last ones are missing.
     is_truncated: bool,
     marks: Vec<Mark>,
+    troubles: Vec<Trouble>,
+    nemesis_lines: &'a [NemesisLine],
     focus: Option<f64>,
     first_error: Option<f64>,
     condition_errors: [&'static str; 2],
@@ -100,6 +103,8 @@ impl<'a> PageData<'a> {
             faults,
             is_truncated,
             marks: marks(report),
+            troubles: troubles::of(report),
+            nemesis_lines: &timeline.faults.other_lines,
             focus: report.focus_ns.map(seconds),
             first_error: timeline.first_error_ns.map(seconds),
             condition_errors: CONDITION_ERRORS,

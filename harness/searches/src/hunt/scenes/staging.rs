@@ -1,8 +1,10 @@
 //! One scene under one variant of the settings: what is known about it, and what is left to try.
 
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use ordeal_playbook::scenes::Way;
+use ordeal_review::site::SceneRuns;
 use ordeal_system::Scene;
 use serde::{Deserialize, Serialize};
 
@@ -80,6 +82,19 @@ pub(super) enum Tried {
         /// None if its turn never came.
         has_landed: Option<bool>,
     },
+}
+
+impl Account {
+    /// Adds its run to those of its scene, unless the scene never began there.
+    pub(in super::super) fn note_run(&self, run: &str, all: &mut BTreeMap<String, SceneRuns>) {
+        let runs = all.entry(self.scene.clone()).or_default();
+        match self.result {
+            Tried::Rehearsal { .. } => runs.rehearsals.insert(run.to_owned()),
+            Tried::Strike { has_landed, .. } => {
+                has_landed.is_some() && runs.strikes.insert(run.to_owned())
+            }
+        };
+    }
 }
 
 impl Staging {

@@ -1,6 +1,5 @@
-// Puts the timeline together: buttons, filters, tracks, and the view in the URL.
+// Puts the timeline together: buttons, filters, and tracks.
 
-const LIVE_RELOAD_MS = 3000;
 const PRINT_WIDTH = 660;
 const isServed = document.body.dataset.hosting === "server";
 
@@ -19,6 +18,8 @@ function jumpButton(id, label, views, track) {
 function navigation() {
   const marks = (kind) =>
     run.marks.filter((it) => it.kind === kind).map((it) => around(it.since, it.time));
+  const troubles = (kind) =>
+    run.troubles.filter((it) => it.kind === kind).map((it) => around(it.start, it.end, it.start));
   const errors = run.firstError === null ? [] : [around(run.firstError, run.firstError)];
   const button = (id, label, title, onclick) =>
     el("button", { id, title, ariaLabel: title, onclick }, label);
@@ -27,6 +28,8 @@ function navigation() {
     {},
     jumpButton("violation", "Violation", marks("violation")),
     jumpButton("crash", "Crash", marks("crash")),
+    jumpButton("stall", "Stall", troubles("stall")),
+    jumpButton("leaders", "Two leaders", troubles("leaders")),
     jumpButton("error", "First error", errors, "operations"),
     jumpButton(
       "fault",
@@ -110,7 +113,8 @@ function statusLine() {
       `This page holds ${shares.join(", ")}; dotted periods are incomplete. The charts count everything. `,
     );
     const at = view.at.toFixed(3);
-    if (isServed) line.append(el("a", { href: `?at=${at}` }, `Load everything around ${at} s`));
+    const href = `?at=${at}${viewAsFragment(["from", "to", "at"])}`;
+    if (isServed) line.append(el("a", { href }, `Load everything around ${at} s`));
     else if (!historyFile) line.append("For the rest: ", el("code", {}, "ordeal serve"), ".");
   });
   return line;
@@ -180,32 +184,6 @@ function handleKey(event) {
   actions[event.key]();
 }
 
-function viewInUrl(url) {
-  const saved = {};
-  for (const [name, value] of new URLSearchParams(url.hash.slice(1))) {
-    if (typeof INITIAL_VIEW[name] === "string") saved[name] = value;
-    else if (name in INITIAL_VIEW && Number.isFinite(Number(value))) saved[name] = Number(value);
-  }
-  return saved;
-}
-
-let savingView;
-/** Browsers limit how often the URL can change. */
-function saveViewSoon() {
-  clearTimeout(savingView);
-  savingView = setTimeout(() => {
-    const changed = Object.entries(view).filter(([name, value]) => value !== INITIAL_VIEW[name]);
-    const rounded = changed.map(([name, value]) => [name, value.toFixed?.(6) ?? value]);
-    history.replaceState(null, "", `#${new URLSearchParams(rounded)}`);
-  }, 200);
-}
-
-function focusedView() {
-  if (run.focus === null) return {};
-  const [from, to] = run.operations.complete?.[0] ?? [0, runEnd];
-  return { from: Math.max(from, run.focus - 1), to: Math.min(to, run.focus + 1), at: run.focus };
-}
-
 function start() {
   const explorer = document.getElementById("explorer");
   explorer.replaceChildren(
@@ -216,21 +194,12 @@ function start() {
     eventList(),
   );
   document.getElementById("logs")?.append(logViewer());
-  updateView({ ...focusedView(), ...viewInUrl(location) });
-  if (run.focus !== null) explorer.scrollIntoView();
-  viewListeners.push(saveViewSoon);
-  addEventListener("hashchange", (event) => {
-    // saveViewSoon may have replaced the location since the click.
-    const url = new URL(event.newURL);
-    if (!url.hash.includes("=")) return;
-    updateView({ ...INITIAL_VIEW, ...viewInUrl(url) });
-    explorer.scrollIntoView();
-  });
+  // A link shows the section in which the reader has last done something.
+  for (const event of ["pointerdown", "keydown"])
+    explorer.addEventListener(event, () => (view.section = ""));
+  followAddress();
   if (isServed && document.querySelector("progress")) {
-    // A reader who has zoomed in is not interrupted.
-    const reload = () =>
-      view.to - view.from < runEnd ? setTimeout(reload, LIVE_RELOAD_MS) : location.reload();
-    setTimeout(reload, LIVE_RELOAD_MS);
+    reloadSoon(() => view.to - view.from < runEnd);
   }
 }
 

@@ -5,8 +5,14 @@ const run = JSON.parse(document.getElementById("data").textContent);
 /** `timed` or `untimed` for a history that is not part of a run. */
 const historyFile = document.body.dataset.history;
 const runEnd = (historyFile && run.end) || Math.max(run.end, run.bucket);
-/** Matches `["append","k1",3]`. */
-const TRANSACTION_STEP = /\["(r|w|append)","?([^",]*)"?,(\[[^\]]*\]|[^\]]*)\],?/g;
+const JSON_STRING = String.raw`"(?:[^"\\]|\\.)*"`;
+const JSON_LIST = String.raw`\[(?:${JSON_STRING}|[^\]"])*\]`;
+/** Matches `["append","k1",3]`. A parser of JSON would round large integers, and fail on a value that was clipped. */
+const TRANSACTION_STEP = new RegExp(
+  String.raw`\["(r|w|append)",(${JSON_STRING}|[^,]*),(${JSON_STRING}|${JSON_LIST}|[^\]]*)\],?`,
+  "g",
+);
+const unquoted = (json) => (json.startsWith('"') ? json.slice(1, -1) : json);
 
 function toOperation([start, end, index, process, node, f, key, argument, result, outcome, error]) {
   const isError =
@@ -58,6 +64,8 @@ const commandRuns = run.commandRuns.rows.map(([start, end, node, outcome, text])
   outcome,
   text,
 }));
+/** In a run, the faults stand for these. */
+const nemesisLines = historyFile ? run.nemesisLines : [];
 const evidence = new Set(run.proofs[0]?.bars.map((bar) => toOperation(bar.operation).index));
 const roles = Object.entries(run.roles).flatMap(([node, changes]) =>
   changes.map((role, position) => {
@@ -100,6 +108,11 @@ const INITIAL_VIEW = {
   to: runEnd,
   at: run.firstSymptom ?? run.marks[0]?.time ?? faults[0]?.verified ?? runEnd / 2,
   by: "node",
+  section: "",
+  search: "",
+  log: "",
+  level: "",
+  only: "",
   ...NO_FILTERS,
 };
 const SPAN_MIN = Math.min(0.0001, runEnd / 10);
@@ -140,8 +153,8 @@ const isSelected = (operation) =>
 /** The values that a filter compares with. A transaction has several keys. */
 function valuesOf(operation, name) {
   if (name !== "key" || operation.f !== "txn") return [operation[name]];
-  return (operation.keys ??= [...operation.argument.matchAll(TRANSACTION_STEP)].map(
-    (step) => step[2],
+  return (operation.keys ??= [...operation.argument.matchAll(TRANSACTION_STEP)].map((step) =>
+    unquoted(step[2]),
   ));
 }
 
@@ -183,9 +196,9 @@ function operationLabel({ f, key, argument, result, outcome }) {
 function transactionLabel(json) {
   const words = (_, f, key, value) =>
     ({
-      r: `read ${key} → ${value}; `,
-      w: `write ${key} = ${value}; `,
-      append: `append ${value} to ${key}; `,
+      r: `read ${unquoted(key)} → ${value}; `,
+      w: `write ${unquoted(key)} = ${value}; `,
+      append: `append ${value} to ${unquoted(key)}; `,
     })[f];
   const steps = json.slice(1, -1).replaceAll('"…"', "…");
   return steps.replace(TRANSACTION_STEP, words).replace(/; $/, "");

@@ -12,6 +12,8 @@ function clusterEvents() {
       .filter((it) => it.healed)
       .map((fault) => ({ start: fault.end, text: `fault ${fault.number} is healed` })),
     ...run.memberships.map((change) => ({ start: change.time / 1e9, text: members(change) })),
+    ...run.troubles,
+    ...nemesisLines,
     ...run.marks.map((mark) => ({ start: mark.time, text: mark.text })),
   ].sort((a, b) => a.start - b.start);
 }

@@ -52,6 +52,8 @@ function nodeLane(name) {
 
 function nodesTrack() {
   const lanes = nodes.filter((node) => !view.node || node === view.node).map(nodeLane);
+  const troubles = run.troubles.map((it) => ({ ...it }));
+  const top = ROW * (1 + assignRows(troubles));
   return {
     id: "nodes",
     title: "Nodes",
@@ -63,10 +65,19 @@ function nodesTrack() {
       ["fault", "fault"],
       ["majority side", "fault-faint"],
       ["log line", "ink", "╵"],
+      ...(troubles.length ? [["stall, or two leaders", "info"]] : []),
     ],
-    ...lanePlot(stack(lanes, ROW), lanes),
+    ...lanePlot(stack(lanes, top), lanes),
     draw: (painter) => {
       for (const lane of lanes) drawNode(painter, lane);
+      for (const trouble of troubles.filter(isInView)) {
+        painter.bar(
+          painter.box(trouble, ROW * (1 + trouble.row), ROW - 1),
+          ["info", "black"],
+          () => [trouble.text, trouble.kind],
+          () => `${trouble.text}\n${moment(trouble.start)} to ${moment(trouble.end)}`,
+        );
+      }
       for (const { since, time, text } of run.marks) {
         const proof = { start: since, end: time };
         if (isInView(proof)) painter.fill(painter.box(proof, 6, 2), colour("invalid"));

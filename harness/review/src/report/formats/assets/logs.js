@@ -2,7 +2,6 @@
 
 const LOG_LINES_SHOWN = 300;
 const LOG_LEVELS = {
-  "all levels": /^/,
   "warnings and errors": /\b(warn(ing)?|wrn|err(or)?|severe|fatal|ftl|crit(ical)?|panic\w*)\b|exception|^[WEF]\d{4} |\b[WEC] \| /i,
   errors: /\b(ERR|ERROR|SEVERE|FATAL|FTL|CRITICAL|PANIC|panic\w*)\b|[[=:]"?(error|fatal)\b|Exception|^[EF]\d{4} |\b[EC] \| /,
 };
@@ -10,18 +9,24 @@ const LOG_LEVELS = {
 function logViewer() {
   const untimed = run.untimedLogs.map(([node, text, isUnusual]) => ({ start: null, node, text, isUnusual }));
   const all = [...untimed, ...logs];
-  const choice = (ariaLabel, names) => el("select", { ariaLabel }, ...names.map((it) => el("option", {}, it)));
-  const search = el("input", { type: "search", placeholder: "Search", ariaLabel: "Search the logs" });
-  const node = choice("Node", ["all nodes", ...unique(all.map((it) => it.node))]);
-  const level = choice("Level", Object.keys(LOG_LEVELS));
-  const onlyUnusual = el("input", { type: "checkbox" });
+  const field = (name, input, read = () => input.value) => {
+    input.oninput = () => updateView({ [name]: read(), section: "logs" });
+    viewListeners.push(() => Object.assign(input, { value: view[name], checked: view[name] !== "" }));
+    return input;
+  };
+  const choice = (ariaLabel, anything, names) =>
+    el("select", { ariaLabel }, el("option", { value: "" }, anything), ...names.map((it) => el("option", {}, it)));
+  const search = field("search", el("input", { type: "search", placeholder: "Search", ariaLabel: "Search the logs" }));
+  const node = field("log", choice("Node", "all nodes", unique(all.map((it) => it.node))));
+  const level = field("level", choice("Level", "all levels", Object.keys(LOG_LEVELS)));
+  const onlyUnusual = field("only", el("input", { type: "checkbox" }), () => (onlyUnusual.checked ? "unusual" : ""));
   const [status, table] = [el("p.lead", { role: "status" }), el("table.mono")];
   const list = el("div.lines", { tabIndex: 0 }, table);
   const isWanted = (line) =>
-    (node.selectedIndex === 0 || line.node === node.value) &&
-    (line.isUnusual || !onlyUnusual.checked) &&
-    LOG_LEVELS[level.value].test(line.text) &&
-    line.text.toLowerCase().includes(search.value.toLowerCase());
+    (!view.log || line.node === view.log) &&
+    (line.isUnusual || !view.only) &&
+    (!Object.hasOwn(LOG_LEVELS, view.level) || LOG_LEVELS[view.level].test(line.text)) &&
+    line.text.toLowerCase().includes(view.search.toLowerCase());
   const row = ({ start, node, text, isUnusual }) =>
     el(
       `tr.${start > view.at ? "later" : "earlier"}.${isUnusual ? "unusual" : ""}`,
@@ -31,9 +36,11 @@ function logViewer() {
       el("td", {}, isUnusual ? "●" : ""),
       el("td.words", {}, text),
     );
-  let shownAt;
+  let shown;
   const render = () => {
-    shownAt = view.at;
+    const wanted = JSON.stringify([view.at, view.search, view.log, view.level, view.only]);
+    if (wanted === shown) return;
+    shown = wanted;
     const lines = all.filter(isWanted);
     const next = lines.findLastIndex((it) => it.start <= view.at) + 1;
     const first = clamp(next - LOG_LINES_SHOWN / 2, 0, lines.length - LOG_LINES_SHOWN);
@@ -44,7 +51,7 @@ function logViewer() {
       `Those around ${moment(view.at)} are shown; double-click a line to go there.` +
       (run.comparedRuns ? ` ● marks a kind of line that is in none of ${run.comparedRuns} passing runs.` : "");
   };
-  viewListeners.push(() => view.at === shownAt || render());
+  viewListeners.push(render);
   const marked = run.comparedRuns ? el("label", {}, onlyUnusual, "only ●") : "";
-  return el("div.panel", {}, el("div.tools", { oninput: render }, search, node, level, marked), status, list);
+  return el("div.panel", {}, el("div.tools", {}, search, node, level, marked), status, list);
 }

@@ -176,8 +176,7 @@ function beam(bar, scale) {
   );
 }
 
-function dependencyLabel({ kind, key, value, next }, from, to) {
-  const [before, after] = [value, next].map((it) => JSON.stringify(it));
+function dependencyLabel({ kind, key, value: before, next: after }, from, to) {
   const reasons = {
     wr: `${to} read ${from}'s write of ${before} to ${key}`,
     ww: `${to} wrote ${after} to ${key} after ${from}'s ${before}`,

@@ -119,6 +119,7 @@ function drawMarks(painter) {
   const vertical = (time, ...style) =>
     painter.line([painter.x(time), 0], [painter.x(time), painter.height], ...style);
   vertical(view.at, colour("ink"), 1, [3, 3]);
+  for (const line of nemesisLines) vertical(line.start, colour("fault"));
   for (const mark of run.marks) vertical(mark.time, colour("invalid"), 2);
 }
 
