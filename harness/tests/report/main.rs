@@ -254,7 +254,7 @@ fn a_run_that_was_killed_can_be_reported_and_checked_but_is_never_valid() {
     let text = report(&folder, "text");
     assert_contains(&text, &["INTERRUPTED", "ordeal recheck"]);
     let text = ordeal("recheck --no-color").arg(&folder).exits(2).text();
-    assert_contains(&text, &["INTERRUPTED", "1 property held"]);
+    assert_contains(&text, &["INTERRUPTED", "1 of 1 undecided"]);
 }
 
 #[test]
