@@ -122,7 +122,7 @@ fn assert_views_agree(server: &Server, list: &str, run: &Path) {
 
 /// Visits every page that the first one leads to, and returns their paths. `load` gives None for one that is missing.
 fn crawl(load: impl Fn(&str) -> Option<String>) -> BTreeSet<String> {
-    let link = Regex::new(r##"<a [^>]*href="([^"#]+)"##).unwrap();
+    let link = Regex::new(r#"<a [^>]*href="([^#"][^"]*)"#).unwrap();
     let mut visited = BTreeSet::new();
     let mut waiting = vec![("index.html".to_owned(), String::new())];
     while let Some((path, source)) = waiting.pop() {

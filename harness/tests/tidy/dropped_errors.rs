@@ -8,7 +8,7 @@ const DROPPED_MAX: [(&str, usize); 8] = [
     ("nemesis", 5),
     ("operator", 42),
     ("playbook", 4),
-    ("review", 27),
+    ("review", 22),
     ("runner", 53),
     ("searches", 10),
     ("store", 19),

@@ -41,16 +41,16 @@ impl History {
     }
 }
 
-/// True if no op has a key, and every value is null or a pair that begins with a text or a number. A key is chosen before the call,
-/// so pairs in answers alone are no sign.
+/// True if no op has a key, and every value is null or a pair that begins with a text or a number. Writes need a key too,
+/// so pairs in reads alone are no sign.
 fn may_have_tuples(history: &History) -> bool {
     let mut ops = history
         .rows()
         .filter(|op| op.process != Process::Nemesis && !op.value.is_null());
-    let mut invocations = history
+    let mut written = history
         .rows()
-        .filter(|op| op.process != Process::Nemesis && op.type_ == Type::Invoke);
-    invocations.any(|op| !op.value.is_null())
+        .filter(|op| op.process != Process::Nemesis && op.f != "read");
+    written.any(|op| !op.value.is_null())
         && ops.all(|op| {
             let is_name = |[key, _]: [Value; 2]| key.is_string() || key.is_number();
             op.key.is_null() && op.f != "cas" && tuple(history, op).is_some_and(is_name)
