@@ -53,6 +53,7 @@ pub(super) struct ClusterCommand {
 #[derive(Debug, Subcommand)]
 enum Action {
     /// Show all nodes: role, log, replication lag, disk, clock
+    #[command(after_help = "Examples:\n  ordeal cluster status\n  ordeal cluster status --json")]
     Status,
     /// Check the health of the cluster, and report it in the exit code
     #[command(after_help = "Examples:\n  ordeal cluster health || page-someone\n\n\
