@@ -162,13 +162,26 @@ pub(crate) fn system_files(
     Ok(files.collect())
 }
 
-/// The shipped semaphore, under another name.
-pub(crate) fn workload_files(name: &str) -> anyhow::Result<Files> {
+fn check_program_name(name: &str) -> anyhow::Result<()> {
     // The longest name that is derived from it must be valid, too.
     if !is_name(&format!("{name}-system")) || !name.starts_with(char::is_alphabetic) {
         let rule = "expected a letter, and up to 56 more letters, digits, `-` and `_`";
         return Err(UsageError(format!("invalid name `{name}`: {rule}")).into());
     }
+    Ok(())
+}
+
+pub(crate) fn nemesis_files(name: &str) -> anyhow::Result<Files> {
+    check_program_name(name)?;
+    let rename = |text: &str| text.replace("my-nemesis", name);
+    let files = ["my-nemesis.py", "my-nemesis-test.yaml"]
+        .map(|path| Ok((rename(path), rename(&shipped_file(&format!("new/{path}"))?))));
+    files.into_iter().collect()
+}
+
+/// The shipped semaphore, under another name.
+pub(crate) fn workload_files(name: &str) -> anyhow::Result<Files> {
+    check_program_name(name)?;
     let rename = |text: &str| {
         text.replace("example-objects-server", "my-workload-server")
             .replace("example-objects", "my-workload-system")

@@ -284,6 +284,13 @@ operations:
       body: '{"key":"{{ key | base64 }}","value":"{{ value | tojson | base64 }}"}'
     outcome:
       - {ok: status == 200 and json.header}
+  ballast:
+    request:
+      method: POST
+      path: /v3/kv/put
+      body: '{"key":"{{ key | base64 }}","value":"{{ value | tojson | base64 }}"}'
+    outcome:
+      - {ok: status == 200 and json.header}
   cas:
     request:
       method: POST

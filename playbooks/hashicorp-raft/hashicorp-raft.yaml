@@ -106,6 +106,13 @@ operations:
       body: '{"op":"put","value":{{ value | tojson }}}'
     outcome:
       - {ok: status == 200}
+  ballast:
+    request:
+      method: POST
+      path: /kv/{{ key | urlencode }}
+      body: '{"op":"put","value":{{ value | tojson }}}'
+    outcome:
+      - {ok: status == 200}
   cas:
     request:
       method: POST

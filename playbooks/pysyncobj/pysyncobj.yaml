@@ -55,6 +55,9 @@ operations:
   write:
     request: {method: POST, path: /, body: "{{ [f, key, value] | tojson }}"}
     outcome: [{ok: status == 200}]
+  ballast:
+    request: {method: POST, path: /, body: "{{ ['write', key, value] | tojson }}"}
+    outcome: [{ok: status == 200}]
   set.add:
     request: {method: POST, path: /, body: "{{ [f, key, value] | tojson }}"}
     outcome: [{ok: status == 200}]

@@ -1,4 +1,4 @@
-"""Workloads, models and checks for Ordeal in Python. Ordeal puts this module on the path.
+"""Workloads, models, checks and nemeses for Ordeal in Python. Ordeal puts this module on the path.
 
     from ordeal_workload import Op, Operation, Workload, serve
 
@@ -38,7 +38,24 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-__all__ = ["Client", "Fault", "Finding", "Op", "Operation", "Undecided", "Workload", "serve"]
+__all__ = [
+    "Actions",
+    "Client",
+    "Cluster",
+    "Fault",
+    "Finding",
+    "Heal",
+    "Install",
+    "Installed",
+    "Look",
+    "Nemesis",
+    "Op",
+    "Operation",
+    "Undecided",
+    "Wait",
+    "Workload",
+    "serve",
+]
 
 
 @dataclass(frozen=True)
@@ -186,6 +203,72 @@ class Workload:
         return [Op(f, key) for f in reads[:1] for key in keys]
 
 
+@dataclass(frozen=True)
+class Installed:
+    """A fault that a nemesis has asked for. `outcome` is "effective", or "skipped" if it was not possible at that
+    moment. It can also be "uncertain", "idle" or "missed". `description` says what was done, or why nothing was."""
+
+    id: int
+    kind: str
+    nodes: Sequence[str]
+    outcome: str
+    description: str
+
+
+@dataclass(frozen=True)
+class Cluster:
+    """The cluster as a nemesis sees it. `leaders` has every node that claims to lead. `voters` and `learners` are None
+    if the system does not tell them now. `faults` are those of the nemesis that are not healed."""
+
+    nodes: Sequence[str]
+    roles: Mapping[str, Sequence[str]]
+    leaders: Sequence[str]
+    voters: Sequence[str] | None
+    learners: Sequence[str] | None
+    faults: Sequence[Installed]
+    seconds_left: float
+
+
+@dataclass(frozen=True)
+class Install:
+    """Installs a fault, written as in a playbook: `{"kill": ["n1"]}`. Its `yield` returns an `Installed`."""
+
+    fault: Mapping[str, Any]
+
+
+@dataclass(frozen=True)
+class Heal:
+    """Heals a fault, unless it is over. Its `yield` returns the fault with its final outcome."""
+
+    fault: Installed
+
+
+@dataclass(frozen=True)
+class Look:
+    """Asks the nodes. Its `yield` returns a `Cluster`."""
+
+
+@dataclass(frozen=True)
+class Wait:
+    """Lets time pass, while the faults stay."""
+
+    seconds: float
+
+
+Actions = Generator[typing.Union[Install, Heal, Look, Wait], Any, None]
+
+
+class Nemesis:
+    """The base of a program that decides when faults begin and end. A subclass defines the generator `run`.
+    Ordeal heals what is left when it returns, or when `time.during` is over."""
+
+    options: typing.ClassVar[dict[str, Any]] = {}  # defaults, which a playbook can override
+    random: random.Random  # depends only on the run's seed
+
+    def run(self) -> Actions:
+        raise NotImplementedError("a nemesis defines the generator `run`")
+
+
 class _Run:
     """What all clients share."""
 
@@ -304,6 +387,9 @@ class _Server:
         workload.options = {name: self.given.get(name, it) for name, it in workload.options.items()}
         return workload
 
+    def describe_nemesis(self, _: dict[str, Any]) -> str:
+        raise TypeError("this program is a workload; a nemesis derives from `Nemesis`")
+
     def describe(self, request: dict[str, Any]) -> str:
         self.given: dict[str, Any] = request["options"]
         workload = self.workload = self.create()
@@ -373,7 +459,49 @@ class _Server:
         return _encode({"findings": findings, "unknown": unknown})
 
 
-def serve(make: Callable[[], Workload]) -> None:
+class _NemesisServer:
+    """Like `_Server`, for a nemesis."""
+
+    def __init__(self, make: type[Nemesis]) -> None:
+        self.make = make
+        self.last: object = None
+
+    def describe(self, _: dict[str, Any]) -> str:
+        raise TypeError("this program is a nemesis; name it under `nemesis`, not under `workloads`")
+
+    def describe_nemesis(self, request: dict[str, Any]) -> str:
+        names = list(self.make.options)
+        self.make.options = {**self.make.options, **request["options"]}
+        nemesis = self.make()
+        nemesis.random = random.Random(request["seed"])
+        self.actions = nemesis.run()
+        if not inspect.isgenerator(self.actions):
+            raise TypeError("`run` must `yield` its actions")
+        return _encode({"options": names})
+
+    def act(self, request: dict[str, Any]) -> str:
+        outcome = request["outcome"]
+        if isinstance(self.last, Look):
+            outcome = Cluster(**{**outcome, "faults": [Installed(**it) for it in outcome["faults"]]})
+        elif outcome is not None:
+            outcome = Installed(**outcome)
+        try:
+            action = self.last = self.actions.send(outcome)
+        except StopIteration:
+            return "null"
+
+        if isinstance(action, Install):
+            return _encode({"install": action.fault})
+        if isinstance(action, Heal):
+            return _encode({"heal": action.fault.id})
+        if isinstance(action, Look):
+            return _encode({"look": {}})
+        if isinstance(action, Wait):
+            return _encode({"wait": action.seconds})
+        raise TypeError(f"expected Install, Heal, Look or Wait, not {action!r}")
+
+
+def serve(make: Callable[[], Workload] | type[Nemesis]) -> None:
     """Answers Ordeal's requests until there are no more. `make` is the class."""
     if sys.stdin.isatty():
         sys.exit(f"Ordeal runs this program. Name it in a playbook: workloads: [{{use: {sys.argv[0]}}}]")
@@ -383,7 +511,8 @@ def serve(make: Callable[[], Workload]) -> None:
     sys.stdout = sys.stderr
     # Ordeal sends this signal after a timeout. The traceback shows where the program hangs.
     faulthandler.register(signal.SIGTERM, chain=True)
-    server = _Server(make)
+    is_nemesis = isinstance(make, type) and issubclass(make, Nemesis)
+    server = (_NemesisServer if is_nemesis else _Server)(typing.cast("Any", make))
     for line in sys.stdin.buffer:
         request = json.loads(line.decode())
         answer = getattr(server, request["type"].replace("-", "_"))(request)

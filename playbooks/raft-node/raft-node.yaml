@@ -232,6 +232,14 @@ operations:
       body: "{{ value | tojson }}"
     outcome:
       - {ok: status == 200, revision: json.revision}
+  ballast:
+    request:
+      method: PUT
+      path: /kv/{{ key | urlencode }}
+      headers: {content-type: application/json}
+      body: "{{ value | tojson }}"
+    outcome:
+      - {ok: status == 200}
   cas:
     request:
       method: POST

@@ -66,6 +66,10 @@ impl Nemesis {
         for result in join_all(acting).await {
             notes.add(result?);
         }
+        if let Some((members, target)) = self.members.as_ref().zip(plan.blind_transfer.as_ref()) {
+            let answer = members.ask_for_transfer(target).await;
+            notes.texts.push(answer.map_err(NemesisError::Unsafe)?);
+        }
         let Some(members) = self.members.as_ref().filter(|_| !plan.steps.is_empty()) else {
             return Ok(notes);
         };

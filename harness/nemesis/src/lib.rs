@@ -53,7 +53,7 @@ use tracing::warn;
 
 use agent::{Agent, Boots, Watchdogs};
 pub use error::NemesisError;
-pub use faults::{Damage, Disk, Fault, Names, PowerCut, Shape, Strict};
+pub use faults::{Ballast, Damage, Disk, Fault, Names, PowerCut, Shape, Strict};
 use kind::{FaultKind, draw};
 pub use kind::{Outage, Properties, Strain};
 pub use network::network_trials;

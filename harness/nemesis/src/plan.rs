@@ -21,6 +21,8 @@ pub(crate) struct Plan {
     pub(crate) actions: Vec<(String, Action)>,
     /// Membership changes to request from the system, in order. Each is removed when it is done.
     pub(crate) steps: Vec<ChangeStep>,
+    /// A node to which the leader is asked once to hand over, although it cannot lead now. Any answer will do.
+    pub(crate) blind_transfer: Option<String>,
     /// A folder whose whole disk the actions fill or shut down. Nothing else may use that disk.
     pub(crate) disk: Option<String>,
     /// The role whose daemon the actions stop or pause. None for all daemons of a host.

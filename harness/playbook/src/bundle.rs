@@ -18,7 +18,7 @@ use ordeal_system::System;
 use ordeal_yaml::source::{self, Source, Step};
 use serde_json::json;
 
-use super::{Loaded, Playbook};
+use super::{Loaded, NemesisProgram, Playbook};
 
 /// The files of a copy, by their path in it.
 #[derive(Debug)]
@@ -29,7 +29,7 @@ pub struct Bundle {
     pub system: (PathBuf, String),
     /// Files that the system needs, with the originals.
     pub files: Vec<(PathBuf, PathBuf)>,
-    /// The files of the workloads' programs, with the originals.
+    /// The files of the workloads' programs and of the nemesis, with the originals.
     pub programs: Vec<(PathBuf, PathBuf)>,
 }
 
@@ -57,8 +57,15 @@ impl Bundle {
         });
         let mut relocated = loaded.clone();
         (relocated.playbook, relocated.source) = loaded.playbook.relocated(&loaded.source);
+        let mut programs = loaded.playbook.program_files();
+        let nemesis = loaded.playbook.nemesis.as_ref();
+        programs.extend(
+            nemesis
+                .map(NemesisProgram::path_in_copy)
+                .zip(loaded.nemesis_file()),
+        );
         Ok(Bundle {
-            programs: loaded.playbook.program_files(),
+            programs,
             playbook: text(&relocated, &reference),
             files: files.collect(),
             system: (file, system.source.text.clone()),

@@ -23,6 +23,7 @@ pub mod lint;
 mod load;
 pub mod matrix;
 pub mod named;
+mod nemesis_program;
 pub mod operations;
 mod parameters;
 pub mod programs;
@@ -50,6 +51,7 @@ pub use faults::Faults;
 pub use lint::FAULTS_MAX;
 pub use lint::{check_entries, check_faults};
 pub use load::{Loaded, load, parse, peek};
+pub use nemesis_program::NemesisProgram;
 pub use parameters::Scalar;
 pub use system_ref::{SystemRef, system_parameters};
 
@@ -104,6 +106,9 @@ pub struct Playbook {
     /// The faults and their schedules: a list, or a group such as `standard`.
     #[serde(default, skip_serializing_if = "Faults::is_empty")]
     pub faults: Faults,
+    /// A program that decides when the faults without a schedule begin and end.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub nemesis: Option<NemesisProgram>,
     /// Situations to bring about after these faults, such as `snapshot` or `election`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub scenes: Vec<String>,
@@ -137,6 +142,7 @@ impl Playbook {
             assertions: false,
             client_hosts: Vec::new(),
             faults: Faults::default(),
+            nemesis: None,
             scenes: Vec::new(),
             faults_at_once: one(),
             flight_recorder: false,

@@ -186,9 +186,13 @@ fn check_model(load: &Load, at: &Cursor) -> Result<(), YamlError> {
 fn check_schedules(playbook: &Playbook, at: &Cursor) -> Result<(), YamlError> {
     let during = playbook.time.during;
     let mut faults = 0.0;
-    for (index, FaultEntry { when, .. }) in playbook.faults.iter().enumerate() {
-        let at = at.join(index);
-        if when.within.is_some() && (when.from.is_none() || when.after.is_none()) {
+    for (index, entry) in playbook.faults.iter().enumerate() {
+        let (when, at) = (&entry.when, at.join(index));
+        if matches!(entry.fault, Fault::Silence(_)) && !playbook.client_hosts.is_empty() {
+            return Err(at.error("clients on `client_hosts` cannot be silenced; use `client: cut`"));
+        } else if playbook.nemesis.is_some() && when.from.is_none() {
+            super::nemesis_program::check_entry(entry, &at)?;
+        } else if when.within.is_some() && (when.from.is_none() || when.after.is_none()) {
             return Err(at.join("within").error("`within` needs `from` and `after`"));
         } else if when.hurry && !matches!(when.until, Some(Until::Writes(_))) {
             return Err(at.join("hurry").error("`hurry` needs `until: {writes: N}`"));
@@ -416,6 +420,10 @@ pub fn check_faults(
         check_fault(entry, &operations, system, &at)?;
         let checked = entry.when.group.iter().try_for_each(|it| it.check(system));
         at.join("group").check(checked)?;
+    }
+    if playbook.nemesis.is_some() && playbook.faults.iter().all(|it| it.when.from.is_some()) {
+        let message = "list one fault of each kind that the program asks for under `faults`, such as `- kill: one`";
+        return Err(root.join("nemesis").error(message));
     }
     let kinds = playbook.faults.iter().map(|entry| entry.fault.kind());
     let kinds: Vec<&str> = kinds.collect();

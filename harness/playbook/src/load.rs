@@ -32,6 +32,11 @@ impl Loaded {
         checked(playbook, Source { file, text })
     }
 
+    /// The path of its nemesis program, if it has one.
+    pub fn nemesis_file(&self) -> Option<PathBuf> {
+        Some(self.folder().join(&self.playbook.nemesis.as_ref()?.file))
+    }
+
     /// The folder of the playbook, to which its paths are relative.
     pub fn folder(&self) -> PathBuf {
         self.source

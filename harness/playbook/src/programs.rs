@@ -161,8 +161,15 @@ impl Playbook {
     /// line numbers if possible.
     pub fn relocated(&self, source: &Source) -> (Playbook, Source) {
         let (mut playbook, mut source) = (self.clone(), source.clone());
-        if self.scripts().next().is_none() {
+        if self.scripts().next().is_none() && self.nemesis.is_none() {
             return (playbook, source);
+        }
+        if let Some(nemesis) = &mut playbook.nemesis {
+            let new = format!("./{}", nemesis.path_in_copy().display());
+            if let Some(at) = find(&source, &["nemesis".into(), "use".into()], &nemesis.file) {
+                source.text.replace_range(at..at + nemesis.file.len(), &new);
+            }
+            nemesis.file = new;
         }
         for (index, load) in playbook.workloads.iter_mut().enumerate() {
             let scripts = load.scripts.clone();
@@ -176,7 +183,8 @@ impl Playbook {
             }
         }
         let edited = source.parse::<Playbook>();
-        if !edited.is_ok_and(|it| json!(it.workloads) == json!(playbook.workloads)) {
+        let programs = |it: &Playbook| json!([it.workloads, it.nemesis]);
+        if !edited.is_ok_and(|it| programs(&it) == programs(&playbook)) {
             source.text = source::write(&playbook);
         }
         (playbook, source)

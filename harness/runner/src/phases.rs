@@ -21,6 +21,7 @@ use super::clients::worker::Recording;
 use super::commands::Repeating;
 use super::ending::{Cause, Ending};
 use super::faults::injection::Injection;
+use super::faults::program::Director;
 use super::faults::timetable::Timetable;
 use super::monitors::lifecycle::Monitor;
 use super::monitors::{contact, gauges, membership_log, operator_actions};
@@ -86,7 +87,10 @@ async fn play(
     run.warm_up(&load).await;
 
     run.enter(phases, "faults", Period::During);
-    Timetable::new(context, injection, recorder).run().await;
+    match &context.plan.loaded.playbook.nemesis {
+        Some(program) => Director::new(context, injection).run(program).await,
+        None => Timetable::new(context, injection, recorder).run().await,
+    }
     if context.is_taken_over() {
         load.working.stop();
     }

@@ -152,7 +152,7 @@ pub(crate) fn assert_links_lead_somewhere(server: &Server, public: &Path) -> BTr
     export.arg(server.store.path()).arg("--export").arg(public);
     export.exits(0);
     let exported = crawl(|path| fs::read_to_string(public.join(path.replace("%40", "@"))).ok());
-    let served = crawl(|path| {
+    let live = crawl(|path| {
         let answer = server.get(&format!("/{path}"), "localhost");
         answer.starts_with("HTTP/1.0 200").then_some(answer)
     });
@@ -162,9 +162,9 @@ pub(crate) fn assert_links_lead_somewhere(server: &Server, public: &Path) -> BTr
         let is_page = |path: &String| !path.contains('?') && !path.contains("/logs/");
         paths.into_iter().filter(is_page).collect()
     };
-    let (exported, served) = (pages(exported), pages(served));
-    assert_eq!(exported, served);
-    served
+    let (exported, live) = (pages(exported), pages(live));
+    assert_eq!(exported, live);
+    live
 }
 
 fn judge(release: &str) {

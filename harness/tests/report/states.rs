@@ -148,7 +148,7 @@ fn a_trend_joins_only_runs_with_the_same_parameters() {
     ] {
         let run = server.add(&Plan::new(name));
         edit(&run.join("results.json"), |it| {
-            it["figures"]["ops"] = 9.into()
+            it["figures"]["ops"] = 9.into();
         });
         edit(&run.join("run.json"), |record| {
             record["system"]["parameters"] = json!({"reads": reads, "groups": 1});

@@ -16,6 +16,10 @@ use super::stop::Stop;
 use crate::{Fault, Target};
 
 impl Fault {
+    pub fn silence(on: Target) -> Fault {
+        Fault::Silence(super::silence::Silence(on))
+    }
+
     pub fn kill(on: Target) -> Fault {
         Fault::Kill(Kill(on))
     }

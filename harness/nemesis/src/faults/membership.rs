@@ -46,7 +46,8 @@ pub struct Membership {
     #[serde(default, skip_serializing_if = "is_default")]
     #[schemars(!skip_serializing_if)]
     pub join: Join,
-    /// Request the change even if it would lose the quorum: a sound system delays or refuses it.
+    /// Request the change even if it would lose the quorum: a sound system delays or refuses it. A transfer to a node that
+    /// cannot lead is requested once.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[schemars(!skip_serializing_if)]
     pub unsafely: bool,
@@ -101,6 +102,15 @@ impl Membership {
         };
         let safe = |node: &&&String| objection(node).is_none();
         let safe: Vec<&String> = candidates.iter().filter(safe).copied().collect();
+        if safe.is_empty() && self.unsafely && self.change == Change::Transfer {
+            let target = (*candidates.choose(rng).expect("there is one")).clone();
+            return Ok(Plan {
+                targets: vec![target.clone()],
+                description: format!("ask to transfer leadership to {target}, which cannot lead"),
+                blind_transfer: Some(target),
+                ..Plan::default()
+            });
+        }
         let Some(target) = safe.choose(rng).copied() else {
             let why = objection(candidates[0]);
             return Err(NemesisError::Unsafe(why.unwrap_or_default()));

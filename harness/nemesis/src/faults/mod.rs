@@ -1,5 +1,6 @@
 //! All faults: one module each, and one line in the list below.
 
+mod ballast;
 mod busy;
 mod chore;
 mod client;
@@ -25,6 +26,7 @@ mod rate;
 mod reboot;
 mod reorder;
 mod restart;
+mod silence;
 mod slow;
 mod stop;
 mod upgrade;
@@ -37,6 +39,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::{FaultKind, Properties, Strain, Target};
+pub use ballast::Ballast;
 pub use damage::Damage;
 pub use disk::Disk;
 use kill::Kill;
@@ -101,6 +104,8 @@ faults! {
     "corrupt" => corrupt::Corrupt,
     "message" => message::Message,
     "client" => client::Client,
+    "ballast" => ballast::Ballast,
+    "silence" => silence::Silence,
     "full-disk" => full_disk::FullDisk,
     "power-cut" => power_cut::PowerCut,
     "reboot" => reboot::Reboot,

@@ -301,6 +301,8 @@ fn never_installed(plan: &Plan, faults: &[FaultRecord]) -> Vec<Coverage> {
             format!(" ({why})")
         } else if !turns.is_empty() || plan.faults.iter().any(|it| it.entry == at) {
             String::new()
+        } else if loaded.playbook.nemesis.is_some() {
+            " (the program never asked for it)".into()
         } else if when.chance.is_some() {
             " (it got no turn, by its `chance`)".into()
         } else if when.at.iter().any(|at| at.0 < during.0) {

@@ -25,6 +25,7 @@ fn complete(fault: &str) -> String {
         "rate" => "{kbit: 8}",
         "message" => "{do: drop}",
         "client" => "cut",
+        "ballast" => "{bytes: 1, rate: 1/s}",
         "memory" => "{size_mb: 1}",
         "damage" => "{files: /x}",
         "command" | "manual" => "x",

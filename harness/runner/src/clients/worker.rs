@@ -76,6 +76,8 @@ const FAILURES_MAX: u32 = 5;
 /// that the system is not blamed for a broken one. The time doubles with each.
 const RECONNECT_AFTER: Duration = Duration::from_secs(2);
 
+const SILENCE_POLL: Duration = Duration::from_millis(10);
+
 /// The usual words of clients for a condition that does not hold.
 const UNMET: [&str; 4] = ["mismatch", "held", "not-held", "empty"];
 
@@ -97,6 +99,11 @@ pub(crate) trait Sink: Send + Sync {
 
     /// True if a client whose write has succeeded goes on at once, whatever its rate.
     fn is_hurried(&self) -> bool {
+        false
+    }
+
+    /// True while the clients of a node must begin no operation.
+    fn is_silenced(&self, _node: &str) -> bool {
         false
     }
 
@@ -158,6 +165,10 @@ impl Sink for Recording {
 
     fn is_hurried(&self) -> bool {
         self.tally.read(Counts::is_hurried)
+    }
+
+    fn is_silenced(&self, node: &str) -> bool {
+        self.tally.read(|it| it.is_silenced(node))
     }
 
     fn has_failed(&self) -> bool {
@@ -266,6 +277,10 @@ impl Worker {
             {
                 break;
             }
+            if sink.is_silenced(&self.nodes[self.node]) {
+                self.keep_silent(&*sink, &mut stop).await;
+                continue;
+            }
             if let Some(preparing) = self.generator.prepare()
                 && let Err(why) = preparing.await
             {
@@ -303,6 +318,17 @@ impl Worker {
             }
         }
         self
+    }
+
+    /// Waits until a silence ends. The operations that were due meanwhile are not made up for.
+    async fn keep_silent(&mut self, sink: &dyn Sink, stop: &mut watch::Receiver<bool>) {
+        let began = Instant::now();
+        while sink.is_silenced(&self.nodes[self.node])
+            && sleep_until(Instant::now() + SILENCE_POLL, stop).await
+        {}
+        if let Some(pace) = &mut self.pace {
+            pace.postpone(began.elapsed());
+        }
     }
 
     fn turn_to_leader_of(&mut self, invocation: &Invocation) {

@@ -39,6 +39,8 @@ pub(super) struct Turn {
     pub(super) stage: Stage,
     /// The time of the timetable at which it struck.
     pub(super) struck: Duration,
+    /// True once a nemesis program has asked for its end.
+    pub(super) is_released: bool,
     /// The index of its record, once it has one.
     record: Option<usize>,
 }
@@ -67,6 +69,7 @@ impl Turn {
             lasts,
             stage: Stage::Waiting,
             struck: Duration::ZERO,
+            is_released: false,
             record: None,
         }
     }

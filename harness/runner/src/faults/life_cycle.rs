@@ -7,12 +7,13 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use futures::future::OptionFuture;
-use ordeal_nemesis::{Fault, Installed, NemesisError};
+use ordeal_nemesis::{Fault, Healed, Installed, NemesisError};
 use ordeal_playbook::{Cast, Cue, Until};
 use ordeal_store::verdict::{FaultRecord, Settled, Trigger, TurnOutcome};
 use tokio::sync::{Mutex, MutexGuard, watch};
 use tokio::time::{sleep, timeout};
 
+use super::ballast::Sending;
 use super::board::{Board, Closed, Stage, Turn};
 use super::conditions::{Condition, Conditions, POLL_INTERVAL};
 use super::events::Watch;
@@ -124,13 +125,42 @@ impl<'a> LifeCycle<'a> {
             if let (true, Some(Until::Writes(count))) = (when.hurry, &when.until) {
                 tally.hurry(*count);
             }
+            let traffic = self.begin_traffic(&installed);
             let order = self.hold(&installed, until).await;
             if when.hurry {
                 tally.hurry(0);
             }
             self.let_arm(Cue::BeforeHeal, Stage::Ending).await;
-            self.heal(installed, order).await;
+            let affected = self.end_traffic(&installed, traffic).await;
+            self.heal(installed, affected, order).await;
         }
+    }
+
+    /// Carries out the faults that change what the clients send. The nemesis has only chosen their nodes.
+    fn begin_traffic(&self, installed: &Installed) -> Option<Sending> {
+        let events = &self.shared.conditions.events;
+        match &installed.settled {
+            Fault::Silence(_) => events.tally.silence(installed.id, &installed.targets),
+            Fault::Ballast(ballast) => {
+                match Sending::start(ballast, &installed.targets, &events.system, self.turn.seed) {
+                    Ok(sending) => return Some(sending),
+                    Err(why) => self
+                        .shared
+                        .fail(Some(format!("cannot send ballast: {why}"))),
+                }
+            }
+            _ => {}
+        }
+        None
+    }
+
+    /// Returns the number of writes, if the fault has sent any.
+    async fn end_traffic(&self, installed: &Installed, sending: Option<Sending>) -> Option<u64> {
+        if let Fault::Silence(_) = installed.settled {
+            let tally = &self.shared.conditions.events.tally;
+            tally.silence(installed.id, &[]);
+        }
+        OptionFuture::from(sending.map(Sending::stop)).await
     }
 
     /// Gives the turns with a cue the time to watch their nodes.
@@ -372,7 +402,10 @@ impl<'a> LifeCycle<'a> {
             } else {
                 left.min(longest_pause)
             });
-            let is_closed = self.unless(Closed::Timed, pause).await.is_none();
+            let is_closed = tokio::select! {
+                paused = self.unless(Closed::Timed, pause) => paused.is_none(),
+                () = shared.wait(|it| it.turns[self.at].is_released) => true,
+            };
             let order = self.keep_order(true).await;
             let is_met = OptionFuture::from(until.as_ref().map(|it| shared.conditions.is_met(it)));
             is_overdue = held() >= lasts;
@@ -411,13 +444,23 @@ impl<'a> LifeCycle<'a> {
             .read(|counts| stalls::is_under_way(&events.system, &faults, counts, &silent_ns))
     }
 
-    async fn heal(&self, installed: Installed, order: Option<MutexGuard<'_, ()>>) {
+    /// `affected` is set for a fault whose effect the hosts do not count.
+    async fn heal(
+        &self,
+        installed: Installed,
+        affected: Option<u64>,
+        order: Option<MutexGuard<'_, ()>>,
+    ) {
         let (shared, at) = (self.shared, self.at);
         let events = &shared.conditions.events;
         // A node that is down makes this question slow, so the turn does not wait for the answer.
         let asking = installed.leader.as_ref().map(|_| events.probes.leaders());
         let healing = async {
             let healed = events.nemesis.heal(installed.id).await;
+            let healed = healed.map(|it| Healed {
+                affected: it.affected.or(affected),
+                ..it
+            });
             shared
                 .fail(shared.record(at, |it, recorder| effects::record_end(it, healed, recorder)));
             shared.enter(at, Stage::Over);

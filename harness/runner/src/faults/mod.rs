@@ -1,8 +1,9 @@
 //! Decides when each fault starts and ends. The crate `ordeal-nemesis` implements the faults.
 //!
-//! Each time that a fault strikes is a *turn*. The [`timetable`] or the entry's `from` begins it, and all turns
-//! have the same [`life_cycle`].
+//! Each time that a fault strikes is a *turn*. The [`timetable`], the entry's `from` or the user's [`program`] begins it,
+//! and all turns have the same [`life_cycle`].
 
+mod ballast;
 pub(super) mod board;
 mod conditions;
 pub(crate) mod effects;
@@ -11,6 +12,7 @@ pub(super) mod injection;
 pub(super) mod launchers;
 mod life_cycle;
 mod manual_steps;
+pub(super) mod program;
 pub(super) mod timetable;
 pub(super) mod turns;
 

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
-use ordeal_nemesis::NemesisError;
+use ordeal_nemesis::{Fault, NemesisError};
 use ordeal_playbook::{Cue, While};
 use ordeal_store::verdict::{FaultRecord, Outage};
 use ordeal_system::generator;
@@ -192,6 +192,42 @@ impl Turns {
     }
 }
 
+/// For a nemesis program.
+impl Turns {
+    pub(super) fn fail(&self, error: String) {
+        self.shared.fail(Some(error));
+    }
+
+    /// Begins a turn, and waits until its outcome is known. Returns its place on the board, and its record.
+    pub(super) async fn take_whole(&mut self, turn: Turn) -> (usize, FaultRecord) {
+        let awaited = if turn.entry.fault.is_instant() {
+            Stage::Over
+        } else {
+            Stage::Installed
+        };
+        let at = self.add(turn);
+        self.spawn(at, None);
+        self.shared.wait(|it| it.turns[at].stage >= awaited).await;
+        (at, self.shared.record(at, |it, _| it.clone()))
+    }
+
+    /// Heals a turn, unless it is over.
+    pub(super) async fn release(&self, at: usize) -> FaultRecord {
+        let shared = &self.shared;
+        shared
+            .board
+            .send_modify(|it| it.turns[at].is_released = true);
+        shared.wait(|it| it.turns[at].stage == Stage::Over).await;
+        shared.record(at, |it, _| it.clone())
+    }
+
+    /// The record of a turn that is not over.
+    pub(super) fn lasting(&self, at: usize) -> Option<FaultRecord> {
+        let stage = self.shared.board.borrow().turns[at].stage;
+        (stage < Stage::Over).then(|| self.shared.record(at, |it, _| it.clone()))
+    }
+}
+
 /// For the turns with `from`.
 impl Turns {
     pub(crate) fn cues(&self) -> Vec<Cue> {
@@ -238,7 +274,8 @@ impl Turns {
     }
 
     /// True if a turn is a restart that could free a member which earlier faults have left behind: one with `read_back`, or
-    /// the last. Others are part of a sequence that silent clients would disturb.
+    /// the last. Others are part of a sequence that silent clients would disturb. Any turn after an act with `silence` counts
+    /// too, because that act was meant to leave a member without help.
     pub(crate) fn may_hide_lag(&self, at: usize) -> bool {
         let board = self.shared.board.borrow();
         let entry = &board.turns[at].entry;
@@ -249,7 +286,11 @@ impl Turns {
         let is_last = board.turns[at + 1..]
             .iter()
             .all(|it| it.entry.when.from != Some(Cue::Recovery));
-        restarts && (entry.when.read_back || is_last) && board.struck() > 0
+        let act_before = board.turns[..at].iter().rev();
+        let follows_silence = act_before
+            .take_while(|it| it.follows_previous())
+            .any(|it| matches!(it.entry.fault, Fault::Silence(_)) && board.has_struck(it));
+        follows_silence || restarts && (entry.when.read_back || is_last) && board.struck() > 0
     }
 
     /// Skips a turn with `from: recovery`, and those that follow from it.

@@ -43,6 +43,12 @@ pub(super) fn system(loaded: &Loaded, nodes: Vec<Node>) -> Result<System, YamlEr
 
 /// Checks that the folders of the commands exist, and the programs that are named by a path.
 pub(super) fn check_command_files(loaded: &Loaded) -> Result<(), YamlError> {
+    if let Some(file) = loaded.nemesis_file().filter(|it| !it.is_file()) {
+        let message = format!("program not found: {}", file.display());
+        return Err(loaded
+            .source
+            .error(&["nemesis".into(), "use".into()], message));
+    }
     for (at, command) in loaded.playbook.commands.iter().enumerate() {
         let refuse = |key: &str, what: &str, path: &Path| {
             let here = ["commands".into(), at.into(), key.into()];

@@ -190,6 +190,9 @@ impl Plan {
         let (playbook, _) = self.loaded.playbook.relocated(&self.loaded.source);
         let mut text = json!([playbook, self.system.source.text]).to_string();
         text.extend(playbook.scripts().map(|it| it.digest.as_str()));
+        // `check_files` reports a program that is missing.
+        let nemesis = self.loaded.nemesis_file();
+        text.extend(nemesis.map(|it| sha256(&std::fs::read(it).unwrap_or_default())));
         sha256(secrets::mask(&text).as_bytes())
     }
 
@@ -332,6 +335,30 @@ impl Plan {
             !system.nodes.iter().any(|node| node.name == name)
         })?;
         Ok(Plan { system, ..self })
+    }
+
+    /// The index of the entry that allows a nemesis program a fault. An error if the fault is not possible in this run.
+    pub(crate) fn entry_for(&self, fault: &Fault) -> Result<usize, String> {
+        let (entries, kind) = (&self.loaded.playbook.faults, fault.kind());
+        // The hosts have only been prepared for the playbook's entries.
+        let allows = |it: &FaultEntry| {
+            it.when.from.is_none()
+                && it.fault.kind() == kind
+                && it.fault.layer() == fault.layer()
+                && (!matches!(fault, Fault::Upgrade(_)) || it.fault == *fault)
+        };
+        let index = entries.iter().position(allows).ok_or_else(|| {
+            format!("the playbook's `faults` have no entry for such a `{kind}`; add one without a schedule")
+        })?;
+
+        if fault.targets_there() {
+            return Err("`there` needs an event; name the node".into());
+        }
+        let mut names = fault.names().into_iter();
+        if let Some(name) = names.find(|it| self.system.node(it).is_none()) {
+            return Err(format!("unknown node `{name}`"));
+        }
+        fault.obstacle(&self.system).map_or(Ok(index), Err)
     }
 
     /// Checks that every manual step can end.

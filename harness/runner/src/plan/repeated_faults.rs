@@ -8,6 +8,9 @@ use ordeal_store::verdict::FaultRecord;
 use ordeal_system::GroupRef;
 use ordeal_yaml::units::Span;
 
+/// The time that the last turn of a nemesis program gets to begin, if it has no duration.
+const AFTER_PROGRAM: Duration = Duration::from_secs(1);
+
 /// Replaces the faults of a run's playbook by its turns. The `entry` of each record then refers to the new
 /// list, and is None if its turn is not repeated.
 pub(super) fn pin(playbook: &mut Playbook, records: &mut [FaultRecord]) {
@@ -23,6 +26,13 @@ pub(super) fn pin(playbook: &mut Playbook, records: &mut [FaultRecord]) {
         }
     }
     turns.sort_by_key(|(entry, _)| entry.when.from.is_some());
+    // A program ends the time for faults when it is done.
+    if playbook.nemesis.take().is_some() {
+        let settled = turns.iter().filter_map(|it| it.1.settled.as_ref());
+        let end_ns = settled.map(|it| it.at_ns + it.lasts_ns).max();
+        let end = Duration::from_millis(end_ns.unwrap_or(0) / 1_000_000) + AFTER_PROGRAM;
+        playbook.time.during = Span(end.min(playbook.time.during.0));
+    }
     let planned = playbook.time.during.0;
     (playbook.faults, playbook.faults_at_once) = (Faults::default(), FAULTS_MAX);
     for (entry, record) in turns {

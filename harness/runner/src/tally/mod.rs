@@ -52,6 +52,8 @@ pub(crate) struct Counts {
     waiters: Vec<Waiter>,
     /// The clients ignore their rate until this many writes have succeeded.
     hurry_until: u64,
+    /// For each fault `silence`, the nodes whose clients begin no operation.
+    silenced: BTreeMap<u64, Vec<String>>,
     /// The nodes whose clients must be served again after the latest heal.
     awaited_clients: BTreeSet<usize>,
     node_count: usize,
@@ -125,6 +127,13 @@ impl Tally {
     pub(crate) fn hurry(&self, writes: u64) {
         let mut counts = self.lock();
         counts.hurry_until = counts.writes_ok().saturating_add(writes);
+    }
+
+    /// Sets the nodes whose clients a fault keeps silent. None are left when it ends.
+    pub(crate) fn silence(&self, fault: u64, nodes: &[String]) {
+        let silenced = &mut self.lock().silenced;
+        silenced.insert(fault, nodes.to_vec());
+        silenced.retain(|_, nodes| !nodes.is_empty());
     }
 
     /// Counts the further operations for the groups that have their keys now.
@@ -235,6 +244,10 @@ impl Counts {
     pub(crate) fn writes_ok_in(&self, group: Option<&str>) -> u64 {
         let own = group.and_then(|it| self.groups.writes_ok(it));
         own.unwrap_or_else(|| self.writes_ok())
+    }
+
+    pub(crate) fn is_silenced(&self, node: &str) -> bool {
+        self.silenced.values().flatten().any(|it| it == node)
     }
 
     pub(crate) fn is_hurried(&self) -> bool {

@@ -114,6 +114,11 @@ impl Hunt {
                 "the playbook has no faults to vary; add `faults: standard`".into()
             ));
         }
+        if plan.loaded.playbook.nemesis.is_some() {
+            bail!(UsageError(
+                "a hunt varies schedules, and this playbook has a nemesis program instead; use `ordeal run --repeat N`".into()
+            ));
+        }
         plan.check_manual_steps(false).map_err(UsageError::wrap)?;
         Ok(Search::of_playbooks(vec![plan], Vec::new()))
     }

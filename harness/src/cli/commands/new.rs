@@ -1,4 +1,4 @@
-//! `ordeal new`: writes the files for testing the user's own system, or for a workload of their own.
+//! `ordeal new`: writes the files for testing the user's own system, or for a workload or a nemesis of their own.
 
 use std::path::{Path, PathBuf};
 
@@ -8,17 +8,18 @@ use ordeal_system::shipped;
 
 use crate::cli::{Context, Exit};
 use crate::scaffold::{
-    Formation, Language, service_files, system_files, workload_files, write_all,
+    Formation, Language, nemesis_files, service_files, system_files, workload_files, write_all,
 };
 
-/// Write the first files for a system or a workload of your own
+/// Write the first files for a system, a workload or a nemesis of your own
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  \
     ordeal new system my-db\n  \
     ordeal new system my-db --form join\n  \
     ordeal new system my-db --exec python --folder tests/my-db\n  \
     ordeal new system --from compose.yaml\n  \
-    ordeal new workload my-semaphore\n\n\
+    ordeal new workload my-semaphore\n  \
+    ordeal new nemesis my-nemesis\n\n\
     The files work at once, with a small example server. Replace the server by your own system, then \
     adapt the requests.")]
 pub(super) struct New {
@@ -62,6 +63,15 @@ enum NewCommand {
     /// A workload in Python with its model, a playbook, and an example server that can be broken
     Workload {
         /// Name of the workload, such as my-semaphore
+        name: String,
+
+        /// Folder for the files
+        #[arg(long, default_value = ".")]
+        folder: PathBuf,
+    },
+    /// A program in Python that decides when faults begin and end, and a playbook that runs it
+    Nemesis {
+        /// Name of the program, such as my-nemesis
         name: String,
 
         /// Folder for the files
@@ -122,6 +132,11 @@ impl New {
                      run the test:       ordeal run {test}\n\
                      see it find a bug:  ordeal run {test} --set broken=true"
                 );
+                (names, advice)
+            }
+            NewCommand::Nemesis { name, folder } => {
+                let names = write_all(&folder, nemesis_files(&name)?)?;
+                let advice = format!("run the test: ordeal run {}", names[1]);
                 (names, advice)
             }
         };

@@ -46,6 +46,8 @@ fn noun(kind: &str) -> &str {
         "corrupt" => "corrupted packets",
         "message" => "a message fault",
         "client" => "a client connection fault",
+        "ballast" => "unchecked writes",
+        "silence" => "silent clients",
         "full-disk" => "a full disk",
         "power-cut" => "a power cut",
         "reboot" => "a reboot",

@@ -224,6 +224,20 @@ impl Members {
         ))
     }
 
+    /// Asks the leader once to hand over to a node, and does not wait for the effect. Returns its answer in words, or why
+    /// nobody was asked.
+    pub async fn ask_for_transfer(&self, target: &str) -> Result<String, String> {
+        let request = self.definition.transfer.as_ref();
+        let request = self.compile_change(request.ok_or("the system has no `transfer`")?)?;
+        let leader = self.coordinator(self.observe().await, target);
+        let leader = leader.ok_or("there is no leader")?;
+        let target = self.system.node(target).map(|node| self.counted(node));
+        Ok(match self.ask(&request, leader, target, None).await {
+            Ok(()) => format!("{} accepted", leader.name),
+            Err(Refusal::Temporary(why) | Refusal::Final(why)) => why,
+        })
+    }
+
     /// Tells the cluster the new address of a member that has moved.
     pub async fn readdress(&self, node: &Node) -> Result<(), String> {
         let request = self.definition.readdress.as_ref();

@@ -5,6 +5,7 @@
 //! known. `docs/own-workload.md` specifies the requests.
 
 mod description;
+pub mod nemesis;
 mod process;
 pub(crate) mod session;
 
