@@ -9,6 +9,8 @@
 #   background  is mild enough for all nodes to work on, while other faults strike
 #   error       fails its calls; the daemon may exit
 #   step        is over once it is done; the steps of `undo` follow it
+#   burst       is traffic that a node gets as it goes
+#   blind       is a request that concerns a node that is away
 faults:
   - {role: crash, weight: 8, fault: {kill: NODES}}
   - {role: crash, weight: 2, fault: {stop: NODES}}
@@ -41,6 +43,10 @@ faults:
   - {role: background, weight: 3, fault: {disk: {on: NODES, stall-fsync: {from: 20, to: 800, unit: ms}}}}
   - {role: background, weight: 2, fault: {delay: {on: NODES, by: {from: 5, to: 100, unit: ms}}}}
   - {role: background, weight: 0.5, fault: {loss: {on: NODES, share: {from: 1, to: 10, unit: "%"}}}}
+  - {role: strain, weight: 4, fault: {ballast: {on: NODES, bytes: {from: 20000, to: 1000000}, rate: {from: 1, to: 4}}}}
+  - {role: background, weight: 3, fault: {ballast: {on: NODES, bytes: {from: 100, to: 100000}, rate: {from: 3, to: 12}}}}
+  - {role: burst, weight: 1, fault: {ballast: {on: NODES, bytes: {from: 1, to: 200}, rate: {from: 300, to: 1500}}}}
+  - {role: blind, weight: 1, fault: {membership: {do: transfer, on: NODES, unsafely: true}}}
   - role: error
     weight: 6
     fault: {disk: {on: NODES, fail: {any: [write, write, fsync, fsync, create, rename]}, nth: {from: 1, to: 10}, error: {any: [eio, enospc]}}}

@@ -64,6 +64,9 @@ const OWN_FAULTS: f64 = 0.7;
 /// The share of the episodes that have a [background fault](Role::Background).
 const BACKGROUND: f64 = 0.5;
 
+/// The share of the episodes that have a burst, and that of those with blind requests.
+const TRAFFIC: f64 = 0.7;
+
 /// The factor for the weights of crashes and absences, once an episode has those that it needs.
 const FURTHER_OUTAGE: f64 = 0.25;
 
@@ -320,6 +323,7 @@ impl Grammar {
         let names = node_names(nodes, &self.hosts);
         let mut acts = Acts {
             templates: Vec::new(),
+            traffic: Vec::new(),
             background: None,
             situations: &self.situations,
             calls: &self.calls,
@@ -337,7 +341,7 @@ impl Grammar {
         for episode in 1..=episodes {
             // The system's own faults may keep a node down for good.
             let fits = |it: &&Template| {
-                it.role != Role::Background
+                ![Role::Background, Role::Burst, Role::Blind].contains(&it.role)
                     && (it.role != Role::Own || episode == episodes || crashes.is_empty())
             };
             let usable: Vec<&Template> = all().filter(fits).collect();
@@ -348,6 +352,10 @@ impl Grammar {
             let mild = backgrounds.choose_weighted(acts.random, |it| it.weight);
             let mild = mild.ok().copied();
             acts.background = mild.filter(|_| acts.random.random_bool(BACKGROUND));
+            let traffic = all().filter(|it| [Role::Burst, Role::Blind].contains(&it.role));
+            acts.traffic = traffic
+                .filter(|_| acts.random.random_bool(TRAFFIC))
+                .collect();
             starts.extend((episode > 1).then_some(acts.entries.len()));
             acts.draw();
         }

@@ -57,6 +57,8 @@ pub(super) enum Role {
     /// An error after which the system needs a restart. Nothing overlaps with it.
     Fatal,
     Step,
+    Burst,
+    Blind,
     /// From `promises.faults`. It keeps its target, and nothing overlaps with it.
     Own,
 }

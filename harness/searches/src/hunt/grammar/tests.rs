@@ -342,5 +342,5 @@ fn a_seed_keeps_its_basics_and_episodes() {
         }
         lines
     });
-    assert_eq!(digest, "7e72bdf1f356d6c1");
+    assert_eq!(digest, "8fef23cafa883ae3");
 }

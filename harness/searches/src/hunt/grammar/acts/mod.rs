@@ -2,10 +2,12 @@
 //! one before.
 //!
 //! An act is one fault, a lasting one during which others strike, the same fault again and again, a storm, a change of
-//! members and its way back, or a fault that waits for a situation together with those that bring the situation about.
+//! members and its way back, a fault that waits for a situation together with those that bring the situation about, or an
+//! absence that [traffic] makes worse.
 
 mod aimed;
 mod overlapping;
+mod traffic;
 
 use std::time::Duration;
 
@@ -37,6 +39,8 @@ const DOWN: [Role; 2] = [Role::Crash, Role::Absence];
 pub(super) struct Acts<'a, R> {
     /// The few that this episode uses.
     pub(super) templates: Vec<&'a Template>,
+    /// The bursts and the blind requests that this episode uses. Only the acts of [`traffic`] have them.
+    pub(super) traffic: Vec<&'a Template>,
     pub(super) background: Option<&'a Template>,
     pub(super) situations: &'a [Situation],
     pub(super) calls: &'a Calls,
@@ -71,7 +75,7 @@ impl<'a, R: Rng> Acts<'a, R> {
         self.used.clear();
         while left > 0.0 {
             self.unit = magnitude(shortest, recovery, self.random);
-            let seconds = match self.random.random_range(0..16) {
+            let seconds = match self.random.random_range(0..21) {
                 0..5 => self.aimed(),
                 6 if self.background.is_some() => self.repeated(),
                 7 | 8 if self.nodes > 1 => self.lagging(false).map(|it| it.1),
@@ -80,6 +84,8 @@ impl<'a, R: Rng> Acts<'a, R> {
                 6 | 13 if self.nodes > 4 => self.staggered(),
                 5 | 9..12 => self.repeated(),
                 6..15 => self.nested(),
+                15..18 if self.nodes > 2 => self.interrupted(),
+                18 | 19 if self.nodes > 2 => self.meddling(),
                 _ => None,
             };
             left -= recovery + seconds.unwrap_or_else(|| self.single());
@@ -165,7 +171,7 @@ impl<'a, R: Rng> Acts<'a, R> {
     }
 
     fn add(&mut self, template: &Template, target: &Target, seconds: f64, mut when: When) {
-        if template.role != Role::Step {
+        if ![Role::Step, Role::Blind].contains(&template.role) {
             when = when.lasting(millis(seconds));
         }
         // No client could work meanwhile.
