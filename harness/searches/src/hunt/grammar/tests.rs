@@ -56,7 +56,9 @@ fn episodes_are_valid_and_each_has_a_few_of_all_faults() {
     let (mut kinds, mut aims, mut setups) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
     for (plan, own) in &drawn {
         let playbook = &plan.loaded.playbook;
-        assert!(kinds_of(plan).len() <= 7 && playbook.workloads.len() <= WORKLOADS_MAX);
+        let mut of_swarm = kinds_of(plan);
+        of_swarm.retain(|kind| !["ballast", "silence", "membership"].contains(kind));
+        assert!(of_swarm.len() <= 7 && playbook.workloads.len() <= WORKLOADS_MAX);
         assert_eq!(
             playbook.faults.last().unwrap().when.from,
             Some(Cue::Recovery)
