@@ -14,12 +14,13 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 use ordeal_store::record::RunRecord;
+use ordeal_store::verdict::failure::Failure;
 use ordeal_store::verdict::{Property, Results};
 
 use analysis::cluster::Cluster;
 use analysis::excerpt::Moments;
-use analysis::faults;
 use analysis::timeline::Timeline;
+use analysis::{faults, story};
 pub use folder::Folder;
 
 pub use analysis::findings::{Room, paragraphs};
@@ -99,6 +100,13 @@ impl Report {
 
     pub fn results(&self) -> &Results {
         &self.folder.results
+    }
+
+    /// The numbers of the faults that the story of a failure tells, in order of time.
+    pub fn faults_of_story(&self, failure: &Failure) -> Vec<usize> {
+        let symptoms = Vec::from_iter(story::Symptom::new(self, failure));
+        let story = story::tell(self, &symptoms);
+        story.iter().filter_map(|event| event.fault).collect()
     }
 
     /// The number of operations in the history.

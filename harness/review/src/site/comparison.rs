@@ -30,7 +30,7 @@ pub fn compare(first: &RunFolder, second: &RunFolder) -> Result<Vec<Difference>>
     };
     let ((run_a, a), (run_b, b)) = (read(first)?, read(second)?);
     let mut all = vec![text("verdict", a.verdict.name(), b.verdict.name())];
-    let found = |results: &Results| results.finding().unwrap_or_default();
+    let found = |results: &Results| results.violation_names().join(", ");
     all.push(text("violation", &found(&a), &found(&b)));
     if a.properties.len() + b.properties.len() > 2 {
         all.extend(side_by_side(&verdicts(&a), &verdicts(&b)));

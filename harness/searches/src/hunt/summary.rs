@@ -280,18 +280,12 @@ impl Summary {
 
 fn write_smallest(f: &mut fmt::Formatter<'_>, smallest: &Shrunk) -> fmt::Result {
     writeln!(f, "  smallest:   {}", smallest.size)?;
-    // The last fault of each kind comes before any repetition.
-    let mut seen = BTreeSet::new();
-    let numbered = smallest.faults.iter().enumerate().rev();
-    let (mut shown, repetitions): (Vec<_>, Vec<_>) =
-        numbered.partition(|(at, fault)| seen.insert(smallest.kinds.get(*at).unwrap_or(fault)));
-    shown.extend(repetitions);
-    shown.truncate(FAULTS_SHOWN.0);
-    shown.sort_unstable();
-    for (_, fault) in shown {
+    let shown = smallest.story.as_ref().unwrap_or(&smallest.faults);
+    let shown = &shown[..shown.len().min(FAULTS_SHOWN.0)];
+    for fault in shown {
         writeln!(f, "              {}", clip(&plain(fault), FAULTS_SHOWN.1))?;
     }
-    if let more @ 1.. = smallest.faults.len().saturating_sub(FAULTS_SHOWN.0) {
+    if let more @ 1.. = smallest.faults.len().saturating_sub(shown.len()) {
         writeln!(f, "              and {more} more")?;
     }
     if smallest.repeated > 0 {

@@ -272,9 +272,12 @@ fn a_long_list_of_faults_keeps_one_of_each_kind() {
         .zip(1..)
         .map(|(kind, node)| format!("{kind}: n{node}"))
         .collect();
-    let shrunk = json!({"run": "small", "size": "", "failed": 0, "repeated": 0, "faults": faults, "kinds": kinds});
+    let shrunk = json!({"run": "small", "size": "", "failed": 0, "repeated": 0, "faults": faults, "story": [faults[6], faults[9]]});
     summary.findings[0].smallest = serde_json::from_value(shrunk).unwrap();
-    assert_says(&summary, &["disk: n7", "kill: n13", "and 7 more"]);
+    assert_says(
+        &summary,
+        &["disk: n7\n              kill: n10\n              and 11 more"],
+    );
 }
 
 #[test]

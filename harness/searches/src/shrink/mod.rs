@@ -11,11 +11,11 @@ use ordeal_launch::launcher::FinishedRun;
 use ordeal_launch::trials::{Outcome, Pool, Source};
 use ordeal_playbook::short_form;
 use ordeal_review::findings::{self, RECIPE};
-use ordeal_review::report::many;
+use ordeal_review::report::{Report, many};
 use ordeal_runner::Plan;
 use ordeal_store::RunFolder;
-use ordeal_store::verdict::Results;
 use ordeal_store::verdict::failure::Failure;
+use ordeal_store::verdict::{FaultRecord, Results};
 use serde::{Deserialize, Serialize};
 
 use candidates::{Candidate, Failing};
@@ -45,7 +45,10 @@ pub struct Shrunk {
     /// What the faults of that run did, in their order.
     #[serde(default)]
     pub faults: Vec<String>,
-    /// The kind of each of them.
+    /// Those of them that the run's story tells. None if the run did not store that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) story: Option<Vec<String>>,
+    /// The kind of each of `faults`.
     #[serde(default)]
     pub(crate) kinds: Vec<String>,
     /// True if smaller plans were left untried.
@@ -130,15 +133,16 @@ pub fn shrink(
         .filter(|it| it.may_have_acted())
         .collect();
     struck.sort_by_key(|it| it.start_ns);
+    let numbered = FaultRecord::as_numbered(&results.faults);
+    let told = Report::read(folder.path())?.faults_of_story(failure);
+    let in_words = |it: &FaultRecord| format!("{}: {}", it.kind, it.description());
     let shrunk = Shrunk {
         run: folder.name(),
         size: size(plan, results),
         failed,
         repeated,
-        faults: struck
-            .iter()
-            .map(|it| format!("{}: {}", it.kind, it.description()))
-            .collect(),
+        faults: struck.iter().copied().map(in_words).collect(),
+        story: Some(told.iter().map(|it| in_words(numbered[it - 1])).collect()),
         kinds: struck.iter().map(|it| it.kind.clone()).collect(),
         is_unfinished: search.is_unfinished,
         has_recipe: true,

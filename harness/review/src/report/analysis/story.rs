@@ -23,7 +23,7 @@ pub(crate) struct Event {
     pub(crate) is_symptom: bool,
     /// The number of the fault that it tells.
     #[serde(skip_serializing_if = "Option::is_none")]
-    fault: Option<usize>,
+    pub(crate) fault: Option<usize>,
     /// The ID of the anomaly that it tells, such as `stale-read`.
     #[serde(skip_serializing_if = "Option::is_none")]
     anomaly: Option<String>,
