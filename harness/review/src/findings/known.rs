@@ -9,6 +9,8 @@ use anyhow::{Context, Result};
 use ordeal_yaml::source::{self, Source, YamlError};
 use serde::{Deserialize, Serialize};
 
+use super::parameters::Parameters;
+
 const FORMAT: u32 = 1;
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -32,6 +34,12 @@ pub struct Entry {
     /// It only covers runs in which all these kinds of faults came before the violation. They are part of the ID.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) faults: BTreeSet<String>,
+    /// Until it is fixed, it only covers runs whose system has these parameters.
+    #[serde(default, skip_serializing_if = "Parameters::is_empty")]
+    pub(super) with: Parameters,
+    /// The parameters that tell it from an earlier entry with the same anomaly and faults. They are part of the ID.
+    #[serde(default, skip_serializing_if = "Parameters::is_empty")]
+    pub(super) differs: Parameters,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fixed: Option<Fix>,
 }

@@ -7,6 +7,7 @@
 
 mod headline;
 pub mod known;
+mod parameters;
 mod recurrence;
 mod related;
 #[cfg(test)]
@@ -25,10 +26,12 @@ use ordeal_store::verdict::Results;
 use ordeal_store::verdict::failure::Failure;
 use ordeal_store::{RunFolder, sweeps};
 use serde::Serialize;
+use serde_json::json;
 
 use headline::Naming;
 pub use headline::symptom;
 use known::Known;
+use parameters::Parameters;
 pub(crate) use recurrence::how_often;
 pub use recurrence::recurrence;
 
@@ -59,6 +62,8 @@ pub struct Occurrence {
     naming: Arc<Naming>,
     #[serde(skip)]
     system: String,
+    #[serde(skip)]
+    parameters: Arc<Parameters>,
     #[serde(skip)]
     ops: u64,
     #[serde(skip)]
@@ -133,6 +138,9 @@ pub struct Finding {
     /// The kinds of faults that are part of its ID.
     #[serde(skip)]
     needs: Kinds,
+    /// The parameters that are part of its ID, because the list has the same finding under others.
+    #[serde(skip)]
+    differs: Parameters,
     /// The IDs that it may have had in earlier releases, or before smaller runs showed what it needs.
     #[serde(skip)]
     pub former_ids: BTreeSet<String>,
@@ -199,6 +207,7 @@ impl Occurrence {
                     .as_str()
                     .unwrap_or_default()
                     .to_owned(),
+                parameters: Arc::new(parameters::of(record)),
                 ops: results.figures.ops,
                 has_recipe: folder.file(RECIPE).is_file(),
                 folder: folder.name(),
@@ -251,6 +260,21 @@ impl Occurrence {
         format!("F{:.8}", sha256(lines.join("\n").as_bytes()))
     }
 
+    /// The same for a finding that these parameters tell from a listed one.
+    fn id_under(&self, signature: &str, needs: &Kinds, differs: &Parameters) -> String {
+        if differs.is_empty() {
+            return self.id_with(signature, needs);
+        }
+        self.id_with(&format!("{signature}\n{}", json!(differs)), needs)
+    }
+
+    /// Its parameters that keep the entry with an ID from covering it.
+    fn deviation_from(&self, id: &str, known: &Known) -> Parameters {
+        let entry = known.entry(id).filter(|it| it.fixed.is_none());
+        let deviation = entry.map(|it| parameters::deviation(&self.parameters, &it.with));
+        deviation.unwrap_or_default()
+    }
+
     /// The entry that covers it: one that was fixed before it, one that is still open, and then the one with the most faults.
     fn entry<'a>(&self, known: &'a Known) -> Option<&'a known::Entry> {
         self.entry_with(&self.failure.signatures(), known)
@@ -276,8 +300,13 @@ impl Occurrence {
 
     fn entry_with<'a>(&self, signatures: &[String], known: &'a Known) -> Option<&'a known::Entry> {
         let covers = |it: &&known::Entry| {
-            let mut ids = signatures.iter().map(|own| self.id_with(own, &it.faults));
-            it.faults.iter().all(|kind| self.faults.contains(kind)) && ids.any(|id| id == it.id)
+            let mut ids = signatures
+                .iter()
+                .map(|own| self.id_under(own, &it.faults, &it.differs));
+            it.faults.iter().all(|kind| self.faults.contains(kind))
+                && ids.any(|id| id == it.id)
+                && parameters::deviation(&self.parameters, &it.differs).is_empty()
+                && self.deviation_from(&it.id, known).is_empty()
         };
         let entries = known.findings.iter().filter(covers);
         entries.max_by_key(|it| (Reverse(self.state(Some(it))), it.faults.len()))
@@ -309,6 +338,7 @@ pub fn group<'a>(all: impl IntoIterator<Item = &'a Occurrence>, known: &Known) -
         of_build.entry(it.kinds()).or_default().push(it);
     }
     let mut groups: BTreeMap<String, (&Kinds, Vec<&Occurrence>)> = BTreeMap::new();
+    let mut deviations: BTreeMap<String, Parameters> = BTreeMap::new();
     for ((_, build), of_build) in &alike {
         for (kinds, own) in of_build {
             let (first, mut choices) = (own[0], Vec::new());
@@ -322,7 +352,16 @@ pub fn group<'a>(all: impl IntoIterator<Item = &'a Occurrence>, known: &Known) -
             let fewest = fewest.expect("its own faults are a choice");
             for it in own {
                 let listed = it.entry(known).map(|it| (it.id.clone(), &it.faults));
-                let (id, needs) = listed.unwrap_or_else(|| fewest.clone());
+                let (id, needs) = listed.unwrap_or_else(|| {
+                    let (id, needs) = fewest.clone();
+                    let deviation = it.deviation_from(&id, known);
+                    if deviation.is_empty() {
+                        return (id, needs);
+                    }
+                    let id = it.id_under(&it.failure.signature(), needs, &deviation);
+                    deviations.insert(id.clone(), deviation);
+                    (id, needs)
+                });
                 groups.entry(id).or_insert((needs, Vec::new())).1.push(it);
             }
         }
@@ -348,17 +387,21 @@ pub fn group<'a>(all: impl IntoIterator<Item = &'a Occurrence>, known: &Known) -
         })?;
         let is_common = |kind: &&String| own.iter().all(|it| it.faults.contains(kind));
         let namesake = namesake(example, &own);
+        let told = if namesake.title == example.title {
+            example
+        } else {
+            namesake
+        };
+        let mut headline = headline::of(told, needs, &own);
+        let differs = entry.map(|it| &it.differs).or(deviations.get(&id));
+        let differs = differs.cloned().unwrap_or_default();
+        if !differs.is_empty() {
+            headline = format!("{headline}, with {}", parameters::in_words(&differs));
+        }
         Some(Finding {
             title: title(namesake, needs),
-            headline: headline::of(
-                if namesake.title == example.title {
-                    example
-                } else {
-                    namesake
-                },
-                needs,
-                &own,
-            ),
+            headline,
+            differs,
             fails_without_faults: example.workload_without_faults().cloned(),
             listed_with: None,
             system: example.system.clone(),
@@ -470,6 +513,8 @@ impl Finding {
         let entry = known.entry_or_new(&self.id);
         if entry.title.is_empty() {
             entry.title = format!("{}: {}", self.system, self.headline);
+            entry.with = parameters::common(self.occurrences.iter().map(|it| &*it.parameters));
+            entry.differs.clone_from(&self.differs);
         }
         entry.faults.clone_from(&self.needs);
         entry

@@ -1,5 +1,3 @@
-use serde_json::json;
-
 use super::known::{Fix, Timestamp};
 use super::*;
 
@@ -27,6 +25,7 @@ fn seen(day: u8, error: Option<&str>, faults: &[&str]) -> Occurrence {
         reason: String::new(),
         failure,
         system: "db".into(),
+        parameters: Arc::default(),
         ops: 0,
         has_recipe: false,
         folder: format!("day-{day}"),
@@ -355,4 +354,34 @@ fn a_failure_without_faults_is_listed_first_and_findings_of_the_same_runs_togeth
         .flat_map(|it| &it.fails_without_faults)
         .collect();
     assert_eq!(workloads, ["queue"]);
+}
+
+#[test]
+fn a_known_finding_covers_only_the_parameters_that_it_was_seen_with() {
+    let under = |day, reads: &str, groups: u8| Occurrence {
+        parameters: Arc::new(
+            serde_json::from_value(json!({"reads": reads, "groups": groups})).unwrap(),
+        ),
+        ..seen(day, None, &["partition"])
+    };
+    let all = [
+        under(1, "index", 1),
+        under(2, "index", 3),
+        under(3, "index", 9),
+        under(4, "lease", 1),
+    ];
+    let states = |known: &Known| -> Vec<(State, usize)> {
+        let findings = group(&all, known).into_iter();
+        findings.map(|it| (it.state, it.runs.len())).collect()
+    };
+
+    let mut known = Known::default();
+    group(&all[..2], &known)[0].note_in(&mut known);
+    assert_eq!(states(&known), [(State::New, 1), (State::Known, 3)]);
+
+    let other = group(&all, &known).swap_remove(0);
+    assert!(other.headline.ends_with(", with reads=lease"), "{other:?}");
+    other.note_in(&mut known);
+    assert_eq!(states(&known), [(State::Known, 1), (State::Known, 3)]);
+    assert_eq!(group(&all[3..], &known)[0].id, other.id);
 }

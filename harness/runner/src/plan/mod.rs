@@ -465,6 +465,7 @@ impl Plan {
             .system_origin
             .as_ref()
             .unwrap_or(&self.system.source.file);
+        let settings = self.system.definition.promises.settings.keys();
         RunRecord {
             format: ordeal_store::version::FORMAT,
             name: playbook.name.clone(),
@@ -478,6 +479,8 @@ impl Plan {
                 "name": self.system.definition.name,
                 "file": std::path::absolute(system_file).ok(),
                 "parameters": secrets::mask_json(json!(self.system.parameters)),
+                // The parameters that a hunt draws. A key can name several.
+                "settings": Vec::from_iter(settings.flat_map(|it| it.split(',')).map(str::trim)),
             }),
             workload: workloads.map(|load| load.kind.name().into()).collect(),
             parts: self.parts(),

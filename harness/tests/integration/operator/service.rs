@@ -108,6 +108,7 @@ members remove n3
 members replace n3 n4 --retire
 !members set n1 --retire
 members transfer n2
+new nemesis turns
 new system own
 new workload permits
 playbook copy quickstart copied
