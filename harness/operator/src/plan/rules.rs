@@ -374,10 +374,16 @@ impl Judged<'_> {
         with_data.retain(|node| now.host(node).has_data && !(join && now.is_obsolete(node)));
         let fate = if join { "set aside" } else { "deleted" };
         if !with_data.is_empty() {
+            // A node that joins must not start on the data of another cluster.
+            let advice = if join {
+                ""
+            } else {
+                " (`ordeal cluster start` keeps it in use; `ordeal uninstall` removes what a test has left)"
+            };
             self.risk(
                 Hazard::Data,
                 format!(
-                    "the data on {} would be {fate} (`ordeal cluster start` keeps it in use)",
+                    "the data on {} would be {fate}{advice}",
                     with_data.join(", ")
                 ),
             );
