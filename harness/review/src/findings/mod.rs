@@ -332,40 +332,7 @@ pub fn is_id(word: &str) -> bool {
 /// The findings of some violations: the most urgent first, then those without faults, and then the latest. Each is
 /// followed by those that are [listed with](Finding::listed_with) it.
 pub fn group<'a>(all: impl IntoIterator<Item = &'a Occurrence>, known: &Known) -> Vec<Finding> {
-    let mut alike: BTreeMap<(String, &str), BTreeMap<Kinds, Vec<&Occurrence>>> = BTreeMap::new();
-    for it in all.into_iter().flat_map(|it| it.with_uncovered(known)) {
-        let of_build = alike.entry((it.id(&Kinds::new()), &it.build)).or_default();
-        of_build.entry(it.kinds()).or_default().push(it);
-    }
-    let mut groups: BTreeMap<String, (&Kinds, Vec<&Occurrence>)> = BTreeMap::new();
-    let mut deviations: BTreeMap<String, Parameters> = BTreeMap::new();
-    for ((_, build), of_build) in &alike {
-        for (kinds, own) in of_build {
-            let (first, mut choices) = (own[0], Vec::new());
-            for signature in first.failure.signatures() {
-                let seen = alike.get(&(first.id_with(&signature, &Kinds::new()), *build));
-                let seen = seen.into_iter().flat_map(BTreeMap::keys);
-                let fewer = seen.filter(|it| it.is_subset(kinds));
-                choices.extend(fewer.map(|it| (first.id_with(&signature, it), it)));
-            }
-            let fewest = choices.into_iter().min_by_key(|it| it.1.len());
-            let fewest = fewest.expect("its own faults are a choice");
-            for it in own {
-                let listed = it.entry(known).map(|it| (it.id.clone(), &it.faults));
-                let (id, needs) = listed.unwrap_or_else(|| {
-                    let (id, needs) = fewest.clone();
-                    let deviation = it.deviation_from(&id, known);
-                    if deviation.is_empty() {
-                        return (id, needs);
-                    }
-                    let id = it.id_under(&it.failure.signature(), needs, &deviation);
-                    deviations.insert(id.clone(), deviation);
-                    (id, needs)
-                });
-                groups.entry(id).or_insert((needs, Vec::new())).1.push(it);
-            }
-        }
-    }
+    let (mut groups, deviations) = assign(all, known);
     join_repetitions(&mut groups, known);
     let findings = groups.into_iter().filter_map(|(id, (needs, mut own))| {
         own.sort_by_key(|it| &it.started);
@@ -392,14 +359,14 @@ pub fn group<'a>(all: impl IntoIterator<Item = &'a Occurrence>, known: &Known) -
         } else {
             namesake
         };
-        let mut headline = headline::of(told, needs, &own);
+        let mut headline = headline::of(told, &needs, &own);
         let differs = entry.map(|it| &it.differs).or(deviations.get(&id));
         let differs = differs.cloned().unwrap_or_default();
         if !differs.is_empty() {
             headline = format!("{headline}, with {}", parameters::in_words(&differs));
         }
         Some(Finding {
-            title: title(namesake, needs),
+            title: title(namesake, &needs),
             headline,
             differs,
             fails_without_faults: example.workload_without_faults().cloned(),
@@ -422,7 +389,7 @@ pub fn group<'a>(all: impl IntoIterator<Item = &'a Occurrence>, known: &Known) -
                 .chain(listed_as.clone())
                 .collect(),
             listed_as,
-            needs: needs.clone(),
+            needs,
             id,
         })
     });
@@ -439,20 +406,69 @@ pub fn group<'a>(all: impl IntoIterator<Item = &'a Occurrence>, known: &Known) -
     findings
 }
 
+/// For each ID, the kinds of faults that its finding needs, and its occurrences.
+type Groups<'a> = BTreeMap<String, (Kinds, Vec<&'a Occurrence>)>;
+
+/// Gives each occurrence an ID. Also returns the parameters that are part of some of the IDs.
+fn assign<'a>(
+    all: impl IntoIterator<Item = &'a Occurrence>,
+    known: &Known,
+) -> (Groups<'a>, BTreeMap<String, Parameters>) {
+    let mut alike: BTreeMap<(String, &str), BTreeMap<Kinds, Vec<&Occurrence>>> = BTreeMap::new();
+    for it in all.into_iter().flat_map(|it| it.with_uncovered(known)) {
+        let of_build = alike.entry((it.id(&Kinds::new()), &it.build)).or_default();
+        of_build.entry(it.kinds()).or_default().push(it);
+    }
+    let mut groups: Groups<'a> = BTreeMap::new();
+    let mut deviations: BTreeMap<String, Parameters> = BTreeMap::new();
+    for ((_, build), of_build) in &alike {
+        for (kinds, own) in of_build {
+            let (first, mut choices) = (own[0], Vec::new());
+            for signature in first.failure.signatures() {
+                let seen = alike.get(&(first.id_with(&signature, &Kinds::new()), *build));
+                let seen = seen.into_iter().flat_map(BTreeMap::keys);
+                let fewer = seen.filter(|it| it.is_subset(kinds));
+                choices.extend(fewer.map(|it| (first.id_with(&signature, it), it)));
+            }
+            let fewest = choices.into_iter().min_by_key(|it| it.1.len());
+            let fewest = fewest.expect("its own faults are a choice");
+            for it in own {
+                let listed = it.entry(known).map(|it| (it.id.clone(), &it.faults));
+                let (id, needs) = listed.unwrap_or_else(|| {
+                    let (id, needs) = fewest.clone();
+                    let deviation = it.deviation_from(&id, known);
+                    if deviation.is_empty() {
+                        return (id, needs);
+                    }
+                    let id = it.id_under(&it.failure.signature(), needs, &deviation);
+                    deviations.insert(id.clone(), deviation);
+                    (id, needs)
+                });
+                groups
+                    .entry(id)
+                    .or_insert_with(|| (needs.clone(), Vec::new()))
+                    .1
+                    .push(it);
+            }
+        }
+    }
+    (groups, deviations)
+}
+
 /// A run that shrinks or retests a finding belongs to it, even if the violation came after further faults this time. It only stays
 /// apart if it lacks a fault that the finding needs, or the list covers it.
-fn join_repetitions(groups: &mut BTreeMap<String, (&Kinds, Vec<&Occurrence>)>, known: &Known) {
+fn join_repetitions(groups: &mut Groups<'_>, known: &Known) {
     let key = |run: &String, it: &Occurrence| (run.clone(), it.failure.signatures().swap_remove(0));
     let mut all = Vec::new();
     for (id, (needs, own)) in groups.iter_mut() {
-        all.extend(own.drain(..).map(|it| (it, (id.clone(), *needs))));
+        all.extend(own.drain(..).map(|it| (it, (id.clone(), needs.clone()))));
     }
     all.sort_by_key(|(it, _)| &it.started);
-    let mut homes: BTreeMap<_, (String, &Kinds)> = BTreeMap::new();
+    let mut homes: BTreeMap<_, (String, Kinds)> = BTreeMap::new();
     for (it, own) in all {
         let origin = it.origin.as_ref().and_then(|run| homes.get(&key(run, it)));
         let joins =
-            |home: &&(String, &Kinds)| home.1.is_subset(&it.kinds()) && it.entry(known).is_none();
+            |home: &&(String, Kinds)| home.1.is_subset(&it.kinds()) && it.entry(known).is_none();
         let home = origin.filter(joins).cloned().unwrap_or(own);
         groups
             .entry(home.0.clone())

@@ -480,7 +480,7 @@ impl Plan {
                 "file": std::path::absolute(system_file).ok(),
                 "parameters": secrets::mask_json(json!(self.system.parameters)),
                 // The parameters that a hunt draws. A key can name several.
-                "settings": Vec::from_iter(settings.flat_map(|it| it.split(',')).map(str::trim)),
+                "settings": settings.flat_map(|it| it.split(',')).map(str::trim).collect::<Vec<_>>(),
             }),
             workload: workloads.map(|load| load.kind.name().into()).collect(),
             parts: self.parts(),
