@@ -255,7 +255,7 @@ class Wait:
     seconds: float
 
 
-Actions = Generator[typing.Union[Install, Heal, Look, Wait], Any, None]
+Actions = Generator["Install | Heal | Look | Wait", Any, None]
 
 
 class Nemesis:
