@@ -100,7 +100,7 @@ const HEAD: &str = "name: x\nsystem: {use: raft-node}\nworkloads: [{kind: regist
 #[test]
 fn an_unknown_key_is_an_error() {
     insta::assert_snapshot!(mistake(&format!("{HEAD}fautls: []\n")), @r"
-    ./p.yaml:4:1: unknown field `fautls`, expected one of `name`, `about`, `include`, `parameters`, `secrets`, `system`, `nodes`, `founders`, `seed`, `time`, `workloads`, `commands`, `assertions`, `client_hosts`, `faults`, `scenes`, `faults_at_once`, `flight_recorder`, `expect`
+    ./p.yaml:4:1: unknown field `fautls`, expected one of `name`, `about`, `include`, `parameters`, `secrets`, `system`, `nodes`, `founders`, `seed`, `time`, `workloads`, `commands`, `assertions`, `client_hosts`, `faults`, `nemesis`, `scenes`, `faults_at_once`, `flight_recorder`, `expect`
       |
     4 | fautls: []
       | ^
