@@ -187,7 +187,8 @@ fn check_schedules(playbook: &Playbook, at: &Cursor) -> Result<(), YamlError> {
     let during = playbook.time.during;
     let mut faults = 0.0;
     for (index, entry) in playbook.faults.iter().enumerate() {
-        let (when, at) = (&entry.when, at.join(index));
+        let when = &entry.when;
+        let at = at.join(index);
         if matches!(entry.fault, Fault::Silence(_)) && !playbook.client_hosts.is_empty() {
             return Err(at.error("clients on `client_hosts` cannot be silenced; use `client: cut`"));
         } else if playbook.nemesis.is_some() && when.from.is_none() {

@@ -79,7 +79,8 @@ impl FaultKind for Ballast {
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
         let targets = self.on.resolve(&view.among_servers(), rng)?;
-        let (bytes, rate, nodes) = (self.bytes, self.rate, targets.join(" "));
+        let Self { bytes, rate, .. } = self;
+        let nodes = targets.join(" ");
         Ok(Plan {
             description: format!("unchecked writes of {bytes} bytes to {nodes}, at {rate}"),
             targets,

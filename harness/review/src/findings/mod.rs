@@ -423,7 +423,8 @@ fn assign<'a>(
     let mut deviations: BTreeMap<String, Parameters> = BTreeMap::new();
     for ((_, build), of_build) in &alike {
         for (kinds, own) in of_build {
-            let (first, mut choices) = (own[0], Vec::new());
+            let first = own[0];
+            let mut choices = Vec::new();
             for signature in first.failure.signatures() {
                 let seen = alike.get(&(first.id_with(&signature, &Kinds::new()), *build));
                 let seen = seen.into_iter().flat_map(BTreeMap::keys);

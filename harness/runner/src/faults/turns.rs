@@ -137,6 +137,14 @@ impl Turns {
         at
     }
 
+    /// Begins a turn, and waits until it has reached a stage. Returns its place on the board.
+    async fn begin_and_await(&mut self, turn: Turn, awaited: Stage) -> usize {
+        let at = self.add(turn);
+        self.spawn(at, None);
+        self.shared.wait(|it| it.turns[at].stage >= awaited).await;
+        at
+    }
+
     /// Begins a turn, and returns when the next one may begin. A turn with an event has then been armed, so
     /// that it cannot miss an event that the next fault causes.
     pub(super) async fn take(&mut self, turn: Turn) {
@@ -149,9 +157,7 @@ impl Turns {
         } else {
             Stage::Installed
         };
-        let at = self.add(turn);
-        self.spawn(at, None);
-        self.shared.wait(|it| it.turns[at].stage >= awaited).await;
+        self.begin_and_await(turn, awaited).await;
     }
 
     /// Lets an operator take a turn. The timetable and its faults stand still meanwhile.
@@ -205,9 +211,7 @@ impl Turns {
         } else {
             Stage::Installed
         };
-        let at = self.add(turn);
-        self.spawn(at, None);
-        self.shared.wait(|it| it.turns[at].stage >= awaited).await;
+        let at = self.begin_and_await(turn, awaited).await;
         (at, self.shared.record(at, |it, _| it.clone()))
     }
 

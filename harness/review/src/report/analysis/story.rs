@@ -120,11 +120,7 @@ pub(crate) fn tell(report: &Report, symptoms: &[Symptom]) -> Vec<Event> {
     }
     events.extend([others, between].iter().filter_map(|it| left_out(it)));
     let answer = write.and_then(|(time_ns, _, node)| Some((*time_ns, node.as_ref()?)));
-    events.extend(told.iter().filter_map(|it| {
-        let (preparation, nodes) = (it.preparation.as_ref()?, it.targets.join(", "));
-        let text = format!("Ordeal {preparation} on {nodes}.");
-        Some(Event::at(it.start_ns, &text))
-    }));
+    events.extend(told.iter().copied().filter_map(first_stage));
     events.extend(told.iter().map(|it| {
         let period = it.strike_ns()..it.end_ns;
         let by_victim =
@@ -138,6 +134,13 @@ pub(crate) fn tell(report: &Report, symptoms: &[Symptom]) -> Vec<Event> {
     events.extend(aftermath(report, last.time_ns));
     events.sort_by_key(|it| (it.time_ns, it.is_symptom));
     events
+}
+
+/// None unless the fault has two stages.
+fn first_stage(fault: &FaultView) -> Option<Event> {
+    let preparation = fault.preparation.as_ref()?;
+    let text = format!("Ordeal {preparation} on {}.", fault.targets.join(", "));
+    Some(Event::at(fault.start_ns, &text))
 }
 
 /// A fault begins when Ordeal asks for it. If the node that it ends has answered after that, it struck no earlier.
