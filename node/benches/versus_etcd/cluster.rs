@@ -79,6 +79,17 @@ impl Cluster {
         Ok(cluster)
     }
 
+    /// Reserves the addresses of one more node, which joins the others when it is started. Returns its ID.
+    pub(crate) fn reserve_node(&mut self) -> Result<usize> {
+        let ports = free_ports(2)?;
+        self.nodes.push(Node {
+            child: None,
+            client: ports[0],
+            peer: ports[1],
+        });
+        Ok(self.nodes.len())
+    }
+
     /// Starts a node that is not running.
     pub(crate) fn start_node(&mut self, id: usize) -> Result<()> {
         let log = File::options()
@@ -93,11 +104,15 @@ impl Cluster {
             .stdout(Stdio::null())
             .stderr(log)
             .env("RUST_LOG", "warn")
-            .env("ORDEAL_NODE_FOUND", "true")
+            .envs((!self.joins(id)).then_some(("ORDEAL_NODE_FOUND", "true")))
             .spawn()
             .with_context(|| format!("cannot start {}", program.display()))?;
         self.nodes[id - 1].child = Some(child);
         Ok(())
+    }
+
+    fn joins(&self, id: usize) -> bool {
+        id > self.recipe.nodes
     }
 
     /// A node's arguments. The last is the option for its data, whose path may contain spaces.
@@ -109,13 +124,19 @@ impl Cluster {
                 .map(|(id, it)| entry(id, it))
                 .collect()
         };
+        let founders = members(|id, it| format!("--member {id}={},{}", it.peer, it.client));
+        let founders = founders[..self.recipe.nodes].join(" ");
+        let (join, state) = if self.joins(id) {
+            ("--join", "existing")
+        } else {
+            ("", "new")
+        };
         match self.recipe.system {
             System::Ordeal => format!(
-                "serve --id {id} --http {client} --peer {peer} --cluster versus {} --data",
-                members(|id, it| format!("--member {id}={},{}", it.peer, it.client)).join(" ")
+                "serve --id {id} --http {client} --peer {peer} --cluster versus {founders} {join} --data"
             ),
             System::Etcd => format!(
-                "--name n{id} --log-level error --initial-cluster-state new \
+                "--name n{id} --log-level error --initial-cluster-state {state} \
                  --listen-client-urls http://{client} --advertise-client-urls http://{client} \
                  --listen-peer-urls http://{peer} --initial-advertise-peer-urls http://{peer} \
                  --initial-cluster {} --data-dir",
@@ -160,6 +181,11 @@ impl Cluster {
     /// The address for clients.
     pub(crate) fn address(&self, id: usize) -> SocketAddr {
         self.nodes[id - 1].client
+    }
+
+    /// The address for other nodes.
+    pub(crate) fn peer_address(&self, id: usize) -> SocketAddr {
+        self.nodes[id - 1].peer
     }
 
     /// Waits until there is a leader, and returns its ID.

@@ -23,7 +23,7 @@ use anyhow::{Result, bail};
 use clap::{Args, Parser, Subcommand};
 use cluster::{Cluster, Recipe, System};
 use load::{Operation, Plan};
-use measurements::{comparisons, grid, restart, scaling, scenarios};
+use measurements::{catch_up, comparisons, disk, grid, restart, scaling, scenarios};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -97,6 +97,12 @@ enum Verb {
         /// Measure only these requests
         #[arg(long, value_delimiter = ',')]
         requests: Vec<grid::Request>,
+    },
+    /// Measure the time until a new member has a large state, compared with etcd
+    CatchUp {
+        /// Total length of the values in bytes
+        #[arg(long, default_value_t = 1_000_000_000)]
+        bytes: u64,
     },
     /// Measure the effect of batching, pipelining, parallel append and asynchronous apply
     Switches,
@@ -194,7 +200,7 @@ async fn main() -> Result<()> {
     } = Cli::parse();
     if matches!(
         verb,
-        Verb::Compare { alone: false, .. } | Verb::Grid { .. } | Verb::Reads | Verb::Open { .. }
+        Verb::Compare { alone: false, .. } | Verb::Grid { .. } | Verb::CatchUp { .. } | Verb::Reads | Verb::Open { .. }
     ) {
         options.etcd = etcd_program::resolve(&options.etcd)?;
     }
@@ -223,7 +229,11 @@ async fn measure(options: &Options, verb: Verb) -> Result<()> {
             }
             Ok(())
         }
-        Verb::Grid { requests } => grid::run(options, &requests).await,
+        Verb::Grid { requests } => {
+            disk::describe(&options.scratch)?;
+            grid::run(options, &requests).await
+        }
+        Verb::CatchUp { bytes } => catch_up::run(options, bytes).await,
         Verb::Switches => comparisons::switches(options).await,
         Verb::Reads => comparisons::reads(options).await,
         Verb::Open { rate } => scenarios::open(options, rate).await,

@@ -4,7 +4,7 @@
 //! client etcd is slower.
 
 use super::http2::Http2;
-use super::{Client, FullClient, Outcome, PAGE_LEN, TEXT};
+use super::{Client, FullClient, Member, Outcome, PAGE_LEN, TEXT};
 use anyhow::{Context, Result};
 use bytes::{BufMut, Bytes, BytesMut};
 use http::Request;
@@ -160,5 +160,23 @@ impl FullClient for Grpc {
         let mut revoke = Vec::new();
         put_number(&mut revoke, 0x08, id);
         self.call("Lease/LeaseRevoke", &revoke).await
+    }
+
+    async fn add_learner(&mut self, learner: Member) -> Result<Outcome> {
+        let mut message = Vec::new();
+        put_field(&mut message, 0x0a, format!("http://{}", learner.peer).as_bytes());
+        // Sets the field `isLearner`.
+        put_number(&mut message, 0x10, 1);
+        self.call("Cluster/MemberAdd", &message).await
+    }
+
+    async fn has_locally(&mut self, key: u64) -> Result<bool> {
+        let name = format!("key{key:08}");
+        let mut message = Vec::new();
+        put_field(&mut message, 0x0a, name.as_bytes());
+        // Sets the field `serializable`.
+        put_number(&mut message, 0x38, 1);
+        let body = self.call_for_body("KV/Range", &message).await?.1.concat();
+        Ok(body.windows(name.len()).any(|bytes| bytes == name.as_bytes()))
     }
 }

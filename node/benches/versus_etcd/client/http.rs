@@ -1,7 +1,7 @@
 //! A client for the node with little overhead: HTTP/1.1 with one connection and one request at a
 //! time.
 
-use super::{Client, FullClient, Outcome, PAGE_LEN, TEXT};
+use super::{Client, FullClient, Member, Outcome, PAGE_LEN, TEXT};
 use anyhow::{Context, Result, bail};
 use std::io::Write;
 use std::net::SocketAddr;
@@ -155,5 +155,21 @@ impl FullClient for Http {
             .post(&format!("/lease/{id}/release"), &release)
             .await?
             .0)
+    }
+
+    async fn add_learner(&mut self, learner: Member) -> Result<Outcome> {
+        let Member { id, peer, client } = learner;
+        let change = serde_json::json!({"add_learner": {"id": id, "peer": peer, "http": client}});
+        let body = serde_json::json!({"changes": [change]});
+        Ok(self.post("/members", &body.to_string()).await?.0)
+    }
+
+    async fn has_locally(&mut self, key: u64) -> Result<bool> {
+        self.request.clear();
+        write!(
+            self.request,
+            "GET /kv/key{key:08}?read=stale HTTP/1.1\r\nhost: node\r\n\r\n"
+        )?;
+        Ok(self.call(b"").await?.0 == 200)
     }
 }

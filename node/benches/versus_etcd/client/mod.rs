@@ -5,6 +5,7 @@ pub(crate) mod http;
 pub(crate) mod http2;
 
 use anyhow::Result;
+use std::net::SocketAddr;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
@@ -34,4 +35,14 @@ pub(crate) trait FullClient: Client {
     async fn page(&mut self, after: u64) -> Result<Outcome>;
     /// Acquires a lease and releases it, in two requests.
     async fn lease(&mut self, id: u64) -> Result<Outcome>;
+    async fn add_learner(&mut self, learner: Member) -> Result<Outcome>;
+    /// True if the node's own state has this key.
+    async fn has_locally(&mut self, key: u64) -> Result<bool>;
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Member {
+    pub(crate) id: usize,
+    pub(crate) peer: SocketAddr,
+    pub(crate) client: SocketAddr,
 }
