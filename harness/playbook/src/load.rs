@@ -245,6 +245,7 @@ fn register_secrets(
             return Err(source.error(&["secrets".into(), at.into()], message));
         }
         secrets::declare(name);
+        secrets::command_line::hide().map_err(|why| source.error(&["secrets".into()], why))?;
     }
     for (name, value) in parameters {
         let found = secrets::find(name, value);

@@ -76,7 +76,8 @@ pub fn main() -> ExitCode {
     };
     raise_open_files_limit();
     let context = Context::new(cli.global.clone());
-    match cli.run(&context) {
+    let hidden = ordeal_control::secrets::command_line::hide().map_err(anyhow::Error::msg);
+    match hidden.and_then(|()| cli.run(&context)) {
         Ok(exit) => exit.into(),
         Err(error) => context.print_error(&error).into(),
     }

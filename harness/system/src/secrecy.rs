@@ -23,6 +23,7 @@ pub(crate) fn register(
             return Err(at.error(format!("secret `{name}`: no parameter has this name")));
         }
         secrets::declare(name);
+        secrets::command_line::hide().map_err(|why| root.join("secrets").error(why))?;
     }
     for (name, value) in parameters {
         secrets::require_unmasked(&secrets::find_in(name, value)).map_err(|why| {

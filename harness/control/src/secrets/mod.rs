@@ -6,6 +6,7 @@
 //! A weak secret, such as `test` or `1234`, also occurs by chance, and a mask in its place would damage a path, a
 //! number or a key. So [`mask`] replaces it only after its name, and [`mask_foreign`] also where it is a whole word.
 
+pub mod command_line;
 mod documents;
 mod forms;
 pub mod given;
@@ -20,6 +21,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+pub use command_line::typed_arguments;
 pub use documents::{mask_json, mask_yaml};
 pub use known::is_weak;
 use known::{Known, Words};
@@ -112,11 +114,6 @@ pub fn mask_foreign(text: &str) -> Cow<'_, str> {
     Known::read().mask(text, Words::All)
 }
 
-/// The arguments of this process, without secrets. It need not know their values yet.
-pub fn typed_arguments() -> String {
-    mask_arguments(std::env::args().skip(1))
-}
-
 /// Joins the words of a command line, without the secrets in those of the form `NAME=VALUE`.
 pub fn mask_arguments(words: impl Iterator<Item = impl AsRef<str>>) -> String {
     let words: Vec<String> = words.map(|word| mask_argument(word.as_ref())).collect();
@@ -124,18 +121,28 @@ pub fn mask_arguments(words: impl Iterator<Item = impl AsRef<str>>) -> String {
 }
 
 fn mask_argument(word: &str) -> String {
-    let setting = word.strip_prefix("--set=").unwrap_or(word);
-    let Some((name, value)) = setting.split_once('=') else {
+    let Some((_, value)) = setting_in(word) else {
         return word.to_owned();
     };
-    if given::Origin::of_setting(name, value).is_some() {
-        return word.to_owned();
-    }
-
-    let masked = find(name, value)
+    let masked = secrets_in_argument(word)
         .iter()
         .rfold(value.to_owned(), |rest, secret| rest.replace(secret, MASK));
     format!("{}{masked}", &word[..word.len() - value.len()])
+}
+
+/// The name and the value in an argument of the form `NAME=VALUE`.
+fn setting_in(word: &str) -> Option<(&str, &str)> {
+    word.strip_prefix("--set=").unwrap_or(word).split_once('=')
+}
+
+/// The secrets in an argument. One that names a file or a variable has none.
+fn secrets_in_argument(word: &str) -> Vec<String> {
+    match setting_in(word) {
+        Some((name, value)) if given::Origin::of_setting(name, value).is_none() => {
+            find(name, value)
+        }
+        _ => Vec::new(),
+    }
 }
 
 /// Masks the private keys in a text, which nobody needs to have declared.

@@ -115,6 +115,23 @@ fn a_secret_from_a_file_or_a_variable_is_stored_nowhere_and_is_read_again() {
 }
 
 #[test]
+fn a_secret_on_the_command_line_leaves_the_process_list() {
+    let Some(hosts) = host() else { return };
+    let running = ordeal(&hosts, "run test.yaml --set password=made-up-Zx81 --seed 7").start();
+    let listed = || {
+        let mut ps = Command::new("ps");
+        ps.args(["-ww", "-o", "args", "-C", "ordeal"])
+            .exits(0)
+            .stdout
+    };
+    crate::support::wait_until("the value is overwritten", || {
+        listed().contains("--set password=************ --seed 7")
+    });
+    crate::support::finish(running);
+    assert_eq!(private_file(&hosts), "600 nobody\nmade-up-Zx81");
+}
+
+#[test]
 fn an_upgrade_keeps_a_file_with_a_secret_private() {
     let Some(hosts) = host() else { return };
     let upgrade = "faults: [{upgrade: {on: n1, with: {password: zq}}, at: 0s}]";
