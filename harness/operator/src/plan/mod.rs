@@ -136,8 +136,11 @@ impl Plan {
     fn lost_copies(&self) -> Option<String> {
         let before = self.before.as_ref().filter(|_| self.changes_members)?;
         let copies = |members: &Configuration| members.voters.len() + members.learners.len();
-        let copies_before = copies(before);
-        let copies_after = copies(self.after()?);
+        let after = self.after()?;
+        // A learner that gets a vote is the newcomer of a replacement, which an earlier command may have begun.
+        let newcomers = before.learners.intersection(&after.voters).count();
+        let copies_before = copies(before) - newcomers;
+        let copies_after = copies(after);
 
         let deleted = self.steps.iter().flat_map(|planned| &planned.deletes);
         let deleted: Vec<&str> = deleted
