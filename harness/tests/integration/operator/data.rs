@@ -219,7 +219,7 @@ fn no_command_loses_the_data_of_etcd() {
     lab.ordeal("cluster start n2 n3").exits(1);
     lab.forced("cluster stop n1").exits(0);
     let last_copy = files(&lab, "n1", ETCD_DATA);
-    lab.forced("cluster restore b.tgz").exits(64);
+    lab.forced("cluster restore b.tgz --system etcd").exits(64);
     for verb in ["start", "restart"] {
         let why = lab.ordeal(&format!("cluster {verb} n2 n3")).exits(1).stderr;
         assert_contains(

@@ -302,8 +302,8 @@ fn an_interrupted_addition_or_replacement_says_how_to_continue() {
     assert_contains(&why, &["n4 is not a learner"]);
     let why = lab.ordeal("members add n2").exits(1).stderr;
     assert_contains(&why, &["n2 is already a voter"]);
-    let planned = lab.ordeal("members add n4 --dry-run").exits(0).stdout;
-    assert_contains(&planned, &["nothing was changed"]);
+    let planned = lab.ordeal("members add n4 --dry-run").exits(1).stdout;
+    assert_contains(&planned, &["n4 does not respond", "nothing was changed"]);
 
     lab.ordeal("cluster deploy --join n4").exits(0);
     lab.ordeal("members add-learner n4").exits(0);
