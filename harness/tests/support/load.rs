@@ -247,6 +247,24 @@ impl Api {
         found.expect("a node leads")
     }
 
+    /// The voters of each group of `ordeal-node`, as the leader of the first group knows them.
+    pub(crate) fn voters_by_group(self, hosts: &Hosts) -> Vec<Value> {
+        let mut groups = None;
+        wait_until("the leader lists its groups", || {
+            let (leader, _) = self.leader_and_voters(hosts);
+            let asking = self.on_control_machine(hosts, async move |_| {
+                send_to(leader, Method::GET, "/status", "").await
+            });
+            let status = asking.join().expect("it is asked");
+            groups = status.and_then(|(_, status)| status["groups"].as_array().cloned());
+            groups.is_some()
+        });
+        let groups = groups.expect("the leader has answered").into_iter();
+        groups
+            .map(|group| group["configuration"]["voters"].clone())
+            .collect()
+    }
+
     /// The numbers in the set, according to the leader.
     pub(crate) fn contents(self, hosts: &Hosts) -> BTreeSet<u64> {
         let mut found = None;

@@ -2,7 +2,8 @@
 //!
 //! Each has a home folder of their own, and for each command an inventory with another order, other names and
 //! perhaps a missing line. The test only crashes nodes that the quorum can spare, so any outage is a command's.
-//! `ORDEAL_COMMANDS` sets the number of commands, and `ORDEAL_SEED` their choice.
+//! Now and then the operators' connections to the nodes drop in the middle of their commands.
+//! `ORDEAL_COMMANDS` sets the number of commands, `ORDEAL_SEED` their choice, and `ORDEAL_GROUPS` the groups of our node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -142,6 +143,29 @@ impl Scene {
             .exits(0);
     }
 
+    /// Resets the operators' connections to the nodes' port for clients, a few times while their commands run.
+    fn drop_connections(&mut self) {
+        let rule = format!(
+            "OUTPUT -w -p tcp --dport {} -j REJECT --reject-with tcp-reset",
+            self.api.port()
+        );
+        for _ in 0..3 {
+            for action in ["-I", "-D"] {
+                std::thread::sleep(Duration::from_millis(self.random.random_range(100..700)));
+                let mut iptables = self.hosts.command("iptables");
+                iptables.arg(action).args(rule.split(' ')).exits(0);
+            }
+        }
+    }
+
+    fn groups_agree(&self) -> bool {
+        if self.api == Api::Etcd {
+            return true;
+        }
+        let groups = self.api.voters_by_group(&self.hosts);
+        groups.iter().all(|voters| *voters == groups[0])
+    }
+
     fn round(&mut self, number: u64, load: &Load) {
         let (_, voters) = self.api.leader_and_voters(&self.hosts);
         let mut running = self.running();
@@ -178,6 +202,9 @@ impl Scene {
             std::thread::sleep(Duration::from_millis(self.random.random_range(500..6000)));
             signal(&commands[0], SIGINT);
         }
+        if number % 4 == 1 {
+            self.drop_connections();
+        }
         let mut outputs = commands.map(finish);
         for ((who, it), output) in ["first", "second"].iter().zip(&typed).zip(&mut outputs) {
             if output.stderr.contains("is in use by") {
@@ -192,6 +219,13 @@ impl Scene {
             assert!(matches!(output.code, None | Some(0..=3)));
             *self.codes.entry(output.code).or_default() += 1;
         }
+
+        // A command that reports success has reached all groups. After any other, the cluster goes on by itself.
+        let is_settled = |output: &crate::support::Output| matches!(output.code, Some(0 | 1));
+        if outputs.iter().all(is_settled) {
+            assert!(self.groups_agree(), "the groups have different voters");
+        }
+        wait_until("all groups have the same voters", || self.groups_agree());
 
         let before = load.acknowledged().len();
         wait_until("the cluster still has a quorum", || {
@@ -232,11 +266,14 @@ impl Scene {
     }
 }
 
+fn number(variable: &str, default: u64) -> u64 {
+    std::env::var(variable).map_or(default, |text| text.parse().unwrap())
+}
+
 fn play(system: &str, api: Api) {
     let Some(hosts) = Hosts::up_with(HOSTS, &[]) else {
         return;
     };
-    let number = |name, default: u64| std::env::var(name).map_or(default, |it| it.parse().unwrap());
     let (seed, commands) = (number("ORDEAL_SEED", 1), number("ORDEAL_COMMANDS", 8));
     println!("ORDEAL_SEED={seed}");
     hosts
@@ -270,7 +307,8 @@ fn play(system: &str, api: Api) {
 
 #[test]
 fn two_operators_do_not_break_our_node() {
-    play("raft-node", Api::RaftNode);
+    let groups = number("ORDEAL_GROUPS", 6);
+    play(&format!("raft-node --set groups={groups}"), Api::RaftNode);
 }
 
 #[test]
