@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use raft::{Change, Configuration};
 use tokio::time::sleep;
 
 use super::pending::{self, Stored};
@@ -17,7 +18,7 @@ use crate::group::{Failure, Forward, GroupId, GroupMembers, PendingChange};
 use crate::router::Router;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stage {
+pub(super) enum Stage {
     /// See [`steps::admit`].
     Admit,
     /// See [`steps::complete`].
@@ -66,7 +67,7 @@ async fn advance(router: &Router, helps_others: bool) -> Result<(), Failure> {
 }
 
 /// The stage of the change, and the groups that have to take its step now.
-fn next_stage(groups: &[GroupMembers], change: &PendingChange) -> (Stage, Vec<GroupId>) {
+pub(super) fn next_stage(groups: &[GroupMembers], change: &PendingChange) -> (Stage, Vec<GroupId>) {
     let those_without = |is_done: &dyn Fn(&GroupMembers) -> bool| -> Vec<GroupId> {
         let open = (0..).zip(groups).filter(|(_, group)| !is_done(group));
         open.map(|(id, _)| id).collect()
@@ -101,17 +102,26 @@ async fn take_step(
         return Ok(());
     };
 
-    let admissions = steps::admit(&current.configuration, &change.target);
-    let changes = if stage == Stage::Complete && admissions.is_empty() {
-        steps::complete(&current.configuration, change)
-    } else {
-        admissions
-    };
+    let changes = changes_of_step(stage, &current.configuration, change);
     if !changes.is_empty() {
         let command = command(changes, change.is_joint);
         router.admin(group, command, Forward::ToLeader).await?;
     }
     Ok(())
+}
+
+/// The stage may come from an old view, so a group that still lacks members admits them first.
+pub(super) fn changes_of_step(
+    stage: Stage,
+    current: &Configuration,
+    change: &PendingChange,
+) -> Vec<Change> {
+    let admissions = steps::admit(current, &change.target);
+    if stage == Stage::Complete && admissions.is_empty() {
+        steps::complete(current, change)
+    } else {
+        admissions
+    }
 }
 
 /// Deletes the change if an up-to-date view confirms that all groups have it.

@@ -13,6 +13,8 @@
 mod checks;
 mod driver;
 mod pending;
+#[cfg(test)]
+mod simulation;
 mod steps;
 
 use std::time::Duration;
