@@ -200,7 +200,11 @@ async fn main() -> Result<()> {
     } = Cli::parse();
     if matches!(
         verb,
-        Verb::Compare { alone: false, .. } | Verb::Grid { .. } | Verb::CatchUp { .. } | Verb::Reads | Verb::Open { .. }
+        Verb::Compare { alone: false, .. }
+            | Verb::Grid { .. }
+            | Verb::CatchUp { .. }
+            | Verb::Reads
+            | Verb::Open { .. }
     ) {
         options.etcd = etcd_program::resolve(&options.etcd)?;
     }

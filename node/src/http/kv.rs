@@ -179,15 +179,26 @@ impl Api {
         // A clone of a state is cheap, and needs no lock.
         let states: Vec<State> = locks.iter().map(|state| state.read().clone()).collect();
         let index = states.iter().map(State::applied).max().unwrap_or_default();
-        let select = move || {
-            let after = after.as_deref().map(str::as_bytes);
-            Page::of(&states, prefix.as_bytes(), after, limit)
+        let after_key = after.as_deref().map(str::as_bytes);
+        let short = Page::if_short(
+            &states,
+            prefix.as_bytes(),
+            after_key,
+            limit,
+            offload::INLINE_LEN_MAX,
+        );
+        let page = if let Some(page) = short {
+            page
+        } else {
+            let select = move || {
+                let after_key = after.as_deref().map(str::as_bytes);
+                Page::of(&states, prefix.as_bytes(), after_key, limit)
+            };
+            offload::always(select).await
         };
-        let page = offload::always(select).await;
 
         let memory = self.reserve(request, page.len).await?;
-        let text =
-            offload::if_large(page.len, move || json::page(&page.items, index, page.more)).await;
+        let text = offload::if_large(page.len, move || json::page(&page, index)).await;
         Ok(json_response(memory.hold(text)))
     }
 

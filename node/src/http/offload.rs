@@ -6,7 +6,7 @@
 use tokio::sync::Semaphore;
 
 /// Up to this length, a conversion takes less time than a few changes of the thread.
-const INLINE_LEN_MAX: usize = 32 << 10;
+pub(super) const INLINE_LEN_MAX: usize = 32 << 10;
 
 /// More threads would take the processors from the engine.
 static THREADS: Semaphore = Semaphore::const_new(2);

@@ -1,6 +1,7 @@
 //! Operations on keys.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 use std::ops::Bound;
 
 use bytes::Bytes;
@@ -24,18 +25,29 @@ impl Page {
     /// The first `limit` keys of all these groups that start with `prefix` and sort after `after`.
     /// Besides those, it looks at only one key of each group.
     pub(crate) fn of(groups: &[State], prefix: &[u8], after: Option<&[u8]>, limit: usize) -> Page {
-        let mut ranges: Vec<_> = groups
-            .iter()
-            .map(|state| state.range(prefix, after))
-            .collect();
-        // The next record of each range, by its key and the range's position.
-        let mut heads = BTreeMap::new();
-        for (at, range) in ranges.iter_mut().enumerate() {
-            heads.extend(range.next().map(|(key, record)| ((key, at), record)));
-        }
+        Page::of_records(merged(groups, prefix, after), limit)
+    }
 
+    /// The same page, or None as soon as its keys and values exceed a length. So this takes little time whatever is stored.
+    pub(crate) fn if_short(
+        groups: &[State],
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        limit: usize,
+        len_max: usize,
+    ) -> Option<Page> {
+        let mut len = 0;
+        let records = merged(groups, prefix, after).take_while(|(key, record)| {
+            len += key.len() + record.value.bytes().len();
+            len <= len_max
+        });
+        let page = Page::of_records(records, limit);
+        (len <= len_max).then_some(page)
+    }
+
+    fn of_records<'a>(records: impl Iterator<Item = (&'a [u8], &'a Record)>, limit: usize) -> Page {
         let mut page = Page::default();
-        while let Some(((key, at), record)) = heads.pop_first() {
+        for (key, record) in records {
             let len = page.len + key.len() + record.value.json_len();
             if page.items.len() == limit || (len > ANSWER_LEN_MAX && !page.items.is_empty()) {
                 page.more = true;
@@ -44,10 +56,32 @@ impl Page {
             page.items
                 .push((Bytes::copy_from_slice(key), record.clone()));
             page.len = len;
-            heads.extend(ranges[at].next().map(|(key, record)| ((key, at), record)));
         }
         page
     }
+}
+
+/// The records of several groups in the order of their keys.
+fn merged<'a>(
+    groups: &'a [State],
+    prefix: &'a [u8],
+    after: Option<&'a [u8]>,
+) -> impl Iterator<Item = (&'a [u8], &'a Record)> {
+    let ranges = groups
+        .iter()
+        .map(|state| state.range(prefix, after).peekable());
+    let mut ranges: Vec<_> = ranges.collect();
+    // The next key of each range, with the range's position.
+    let mut heads = BinaryHeap::new();
+    for (at, range) in ranges.iter_mut().enumerate() {
+        heads.extend(range.peek().map(|(key, _)| Reverse((*key, at))));
+    }
+    std::iter::from_fn(move || {
+        let Reverse((_, at)) = heads.pop()?;
+        let next = ranges[at].next();
+        heads.extend(ranges[at].peek().map(|(key, _)| Reverse((*key, at))));
+        next
+    })
 }
 
 impl State {

@@ -27,7 +27,7 @@ pub(crate) use command::{
     RequestId, SHARED_LEN_MIN, set_time,
 };
 pub(crate) use kv::Page;
-pub(crate) use value::Value;
+pub(crate) use value::{Value, is_plain_text};
 
 use key::Key;
 use lease::Lease;

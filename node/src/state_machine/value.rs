@@ -15,6 +15,13 @@ pub(crate) enum Value {
     Raw(Bytes),
 }
 
+/// True for ASCII that a JSON string has as it is. Most keys and texts are.
+pub(crate) fn is_plain_text(bytes: &[u8]) -> bool {
+    let is_plain = |byte: &u8| (b' '..=b'~').contains(byte) & (*byte != b'"') & (*byte != b'\\');
+    // Without an early exit, the compiler checks many bytes at once.
+    bytes.iter().fold(true, |all, byte| all & is_plain(byte))
+}
+
 impl Value {
     pub(crate) const NULL: Value = Value::Json(Bytes::from_static(b"null"));
     pub(super) const EMPTY_LIST: Value = Value::Json(Bytes::from_static(b"[]"));
@@ -50,6 +57,7 @@ impl Value {
     pub(crate) fn json_len(&self) -> usize {
         match self {
             Value::Json(text) => text.len(),
+            Value::Raw(raw) if is_plain_text(raw) => raw.len() + 2,
             Value::Raw(raw) if std::str::from_utf8(raw).is_ok() => {
                 let lengths = raw.iter().map(|byte| match byte {
                     b'"' | b'\\' | b'\n' | b'\r' | b'\t' | 8 | 12 => 2,

@@ -164,7 +164,11 @@ impl FullClient for Grpc {
 
     async fn add_learner(&mut self, learner: Member) -> Result<Outcome> {
         let mut message = Vec::new();
-        put_field(&mut message, 0x0a, format!("http://{}", learner.peer).as_bytes());
+        put_field(
+            &mut message,
+            0x0a,
+            format!("http://{}", learner.peer).as_bytes(),
+        );
         // Sets the field `isLearner`.
         put_number(&mut message, 0x10, 1);
         self.call("Cluster/MemberAdd", &message).await
@@ -177,6 +181,8 @@ impl FullClient for Grpc {
         // Sets the field `serializable`.
         put_number(&mut message, 0x38, 1);
         let body = self.call_for_body("KV/Range", &message).await?.1.concat();
-        Ok(body.windows(name.len()).any(|bytes| bytes == name.as_bytes()))
+        Ok(body
+            .windows(name.len())
+            .any(|bytes| bytes == name.as_bytes()))
     }
 }

@@ -27,7 +27,10 @@ pub(crate) async fn run(options: &Options, bytes: u64) -> Result<()> {
     for round in 1..=options.rounds {
         let node = measure(options, System::Ordeal, keys, Http::connect).await?;
         let etcd = measure(options, System::Etcd, keys, Grpc::connect).await?;
-        eprintln!("{round}/{}: ordeal {node:.2} s, etcd {etcd:.2} s", options.rounds);
+        eprintln!(
+            "{round}/{}: ordeal {node:.2} s, etcd {etcd:.2} s",
+            options.rounds
+        );
         ours.push(node);
         theirs.push(etcd);
         ratios.push(etcd / node);

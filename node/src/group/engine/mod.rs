@@ -444,6 +444,7 @@ impl Engine {
         }
         self.completions
             .set_wake_up(!self.waiting_for_disk.is_empty());
+        self.wal.submit();
         self.transport.flush();
     }
 
@@ -478,7 +479,7 @@ impl Engine {
             let (tag, messages) = (write.tag, write.messages);
             let (completions, transport) =
                 (Arc::clone(&self.completions), Arc::clone(&self.transport));
-            self.wal.append(group, append, move || {
+            self.wal.queue(group, append, move || {
                 if let Some(index) = last_index {
                     synced_index.store(index, Ordering::Release);
                 }

@@ -149,11 +149,27 @@ impl Wal {
         append: Append,
         done: impl FnOnce() + Send + 'static,
     ) {
-        let mut queue = self.shared.queue.lock();
-        let idle = queue.is_empty();
-        queue.push((group, append, Box::new(done)));
-        drop(queue);
-        if idle {
+        self.queue(group, append, done);
+        self.submit();
+    }
+
+    /// Like [`append`](Self::append), but the write may wait until the next [`submit`](Self::submit).
+    ///
+    /// A thread that is woken for the first of many groups would sync that one alone, while the others are still being queued.
+    pub(crate) fn queue(
+        &self,
+        group: GroupId,
+        append: Append,
+        done: impl FnOnce() + Send + 'static,
+    ) {
+        self.shared
+            .queue
+            .lock()
+            .push((group, append, Box::new(done)));
+    }
+
+    pub(crate) fn submit(&self) {
+        if !self.shared.queue.lock().is_empty() {
             self.shared.wake.notify_one();
         }
     }
