@@ -160,6 +160,14 @@ pub(super) trait FaultKind: Sync {
         self.targets().into_iter().flat_map(Target::names).collect()
     }
 
+    /// The options that a word stands for, if it is no value of the [shorthand](Self::shorthand).
+    fn expand_word(_word: &str) -> Option<serde_json::Map<String, serde_json::Value>>
+    where
+        Self: Sized,
+    {
+        None
+    }
+
     /// The option whose value may stand in place of the whole map.
     fn shorthand() -> Option<&'static str>
     where

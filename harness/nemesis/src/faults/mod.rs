@@ -123,7 +123,7 @@ fn options<'de, T: FaultKind + Deserialize<'de>, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<T, D::Error> {
     match T::shorthand() {
-        Some(key) => shorthand::deserialize(key, deserializer),
+        Some(key) => shorthand::deserialize_with_words(key, T::expand_word, deserializer),
         None => T::deserialize(deserializer),
     }
 }

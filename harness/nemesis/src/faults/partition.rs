@@ -23,7 +23,7 @@ pub(super) const PROPERTIES: Properties = Properties {
     ..Properties::NETWORK
 };
 
-/// Drops packets between some nodes. Either a shape such as `ring`, or a map with options such as
+/// Drops packets between some nodes. Either a shape such as `ring`, a node to separate from the others, or a map with options such as
 /// `{shape: leader, one-way: true}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(
@@ -73,7 +73,7 @@ pub enum Shape {
     OneWay,
     /// Cuts the link between two nodes.
     Link,
-    /// Separates the sides listed in `groups`.
+    /// Separates the sides listed in `groups`, or a single one from all other nodes.
     Groups,
 }
 
@@ -122,7 +122,11 @@ impl Partition {
     }
 
     fn by_name(&self, view: &View) -> Result<Grudge, NemesisError> {
-        let groups: Vec<_> = self.groups.iter().map(|names| view.expand(names)).collect();
+        let mut groups: Vec<_> = self.groups.iter().map(|names| view.expand(names)).collect();
+        if let [side] = &groups[..] {
+            let others = view.nodes.iter().filter(|node| !side.contains(node));
+            groups.push(others.cloned().collect());
+        }
         view.addresses_of(groups.iter().flatten())?;
         Ok(between(&groups, self.one_way))
     }
@@ -131,6 +135,14 @@ impl Partition {
 impl FaultKind for Partition {
     fn shorthand() -> Option<&'static str> {
         Some("shape")
+    }
+
+    fn expand_word(word: &str) -> Option<serde_json::Map<String, serde_json::Value>> {
+        // Any other word may be a misspelt shape, and gets the error that lists them.
+        let is_node =
+            word.contains(|character: char| character.is_ascii_digit()) || word.starts_with("the-");
+        let options = serde_json::json!({"shape": "groups", "groups": [[word]]});
+        options.as_object().filter(|_| is_node).cloned()
     }
 
     fn works_when_frozen(&self) -> bool {
@@ -151,8 +163,8 @@ impl FaultKind for Partition {
 
     fn check_options(&self) -> Result<(), String> {
         match (self.shape, self.groups.len()) {
-            (Shape::Groups, 0 | 1) if self.grudge.is_empty() => {
-                Err("`groups` needs at least two sides, such as `groups: [[n1, n2], [n3]]`".into())
+            (Shape::Groups, 0) if self.grudge.is_empty() => {
+                Err("`groups` needs its sides, such as `groups: [[n1, n2], [n3]]`".into())
             }
             (Shape::Link, 1 | 3..) => {
                 Err("`link` needs two ends, such as `groups: [[n1], [n2]]`".into())
@@ -395,6 +407,11 @@ mod tests {
                 .unwrap_err()
                 .to_string()
                 .contains("`ring`")
+        );
+        let apart = plan(read("\"n2\"").unwrap(), 3, 0).unwrap().grudge;
+        assert_eq!(
+            serde_json::to_string(&apart).unwrap(),
+            r#"{"n1":["n2"],"n2":["n1","n3"],"n3":["n2"]}"#
         );
         assert!(read("\"groups\"").unwrap().check_options().is_err());
         assert!(read(r#"{"shape":"one","oneway":true}"#).is_err());
