@@ -24,6 +24,7 @@ type answer struct {
 	Type  string          `json:"type"` // "ok", "fail" (certainly no effect) or "info" (unknown)
 	Value json.RawMessage `json:"value,omitempty"`
 	Error string          `json:"error,omitempty"`
+	Node  string          `json:"node,omitempty"` // the one that has answered; "unknown" if the library does not tell
 }
 
 var client = http.Client{Timeout: time.Second}
@@ -51,7 +52,7 @@ func execute(op operation) answer {
 	if err := json.Unmarshal(text, &result); err != nil {
 		panic(err)
 	}
-	return answer{Type: "ok", Value: result.Value}
+	return answer{Type: "ok", Value: result.Value, Node: op.Node.Address}
 }
 
 func main() {

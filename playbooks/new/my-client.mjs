@@ -19,7 +19,8 @@ async function execute({ f, key, value, node }) {
   if (response.status !== 200 && response.status !== 404) {
     return { type: "info", error: String(response.status) };
   }
-  return { type: "ok", value: result.value ?? null };
+  // If your library chooses the server, name the one that has answered, or null if it does not tell.
+  return { type: "ok", value: result.value ?? null, node: node.address };
 }
 
 for await (const line of createInterface({ input: process.stdin })) {

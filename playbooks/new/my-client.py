@@ -20,6 +20,8 @@ class Client(ordeal_client.Client):
     def call(self, method, op, body=None):
         self.http.request(method, f"/{op['key']}", body)
         response = self.http.getresponse()
+        # If your library chooses the server, name the one that has answered, or say `ordeal_client.UNKNOWN`.
+        self.answered_by = self.http.host
         answer = json.loads(response.read())
         if response.status not in (200, 404):
             raise ordeal_client.Info(response.status)

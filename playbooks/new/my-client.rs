@@ -23,7 +23,8 @@ fn execute(agent: &ureq::Agent, port: &str, op: &Value) -> Value {
     let status = response.status().as_u16();
     let body = response.body_mut().read_to_string().unwrap_or_default();
     match serde_json::from_str::<Value>(&body) {
-        Ok(result) if [200, 404].contains(&status) => json!({"type": "ok", "value": result["value"]}),
+        // If your library chooses the server, name the one that has answered, or null if it does not tell.
+        Ok(result) if [200, 404].contains(&status) => json!({"type": "ok", "value": result["value"], "node": address}),
         _ => json!({"type": "info", "error": status.to_string()}),
     }
 }

@@ -56,11 +56,14 @@ class NotLeader(Exception):
         self.leader = leader
 
 
+UNKNOWN = "unknown node"          # for `answered_by`, if the client cannot tell
+
+
 class Client:
     """A connection to one node. If it cannot be created, the outcome is `fail`, because nothing was sent."""
 
     errors = OSError              # exceptions of the database's library, also as a tuple
-    answered_by = None            # after a redirect, a method sets this to the name, id or address of that node
+    answered_by = None            # if a library chooses the server, each method sets this to its name, id or address
 
     def __init__(self, node):
         """`node` has a `name`, an `id` and an `address`."""
@@ -161,7 +164,8 @@ def converse(make, errors, requests, answers):
         op = json.loads(line)
         client, answer = execute(make, errors, client, op)
         if getattr(client, "answered_by", None) is not None:
-            answer["node"], client.answered_by = client.answered_by, None
+            answer["node"] = None if client.answered_by == UNKNOWN else client.answered_by
+            client.answered_by = getattr(type(client), "answered_by", None)
         answers.write(json.dumps(answer) + "\n")
         answers.flush()
     if client is not None:

@@ -87,7 +87,8 @@ impl Described {
 
     /// "read → 5 (process 2 on n1, op 7)"
     pub(super) fn attributed(&self) -> String {
-        let mut ops = std::iter::once(&self.invocation).chain(&self.completion);
+        // The node that has answered may be another than the one that was called.
+        let mut ops = self.completion.iter().chain([&self.invocation]);
         let node = ops.find_map(|op| op.node.as_deref());
         format!(
             "{} {}",

@@ -24,6 +24,7 @@ mod portable;
 mod probe;
 pub mod program;
 mod roles;
+mod run_as;
 mod secrecy;
 mod services;
 pub mod shipped;
@@ -34,13 +35,15 @@ mod tls;
 pub mod turns;
 pub mod workload;
 
-pub use client::answer::{Answer, ClientFailure, Exchange, Outcome, Refusal, UNREADABLE_VALUE};
+pub use client::answer::{
+    Answer, Answerer, ClientFailure, Exchange, Outcome, Refusal, UNREADABLE_VALUE,
+};
 pub use client::program::{LocalProgram, Rendered, Turn};
 pub use client::{Client, Connection, sdk};
 pub use compile::{compile, has_parameter};
 pub use definition::backup::BackupDefinition;
 pub use definition::extends::{Bases, is_complete};
-pub use definition::find::find;
+pub use definition::find::{find, portable_name};
 pub use definition::parameters::check_parameters;
 pub use definition::promises::{Promises, Scene};
 pub use definition::{Argument, Definition};

@@ -92,6 +92,7 @@ fn check_keys(definition: &Definition, root: &Cursor) -> Result<(), YamlError> {
         ),
         ("files", !definition.files.is_empty()),
         ("data", !definition.data.is_empty()),
+        ("run_as", definition.run_as.is_some()),
         ("secret", definition.secret.is_some()),
         (
             "tls",
@@ -148,6 +149,7 @@ fn role_of(service: &str, own: Option<RoleDefinition>, serves_by_default: bool) 
         other_logs: Vec::new(),
         crash_log: Vec::new(),
         stop_log: Vec::new(),
+        supervised: false,
         trace: None,
         user: None,
     });

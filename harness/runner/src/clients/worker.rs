@@ -444,7 +444,7 @@ impl Worker {
         let measurement = Measurement {
             workload: self.workload,
             node: self.node,
-            answered_by: answer.node.unwrap_or(self.node),
+            answered_by: answer.answerer.index(self.node),
             group: None,
             home: self.home,
             access,
@@ -461,7 +461,11 @@ impl Worker {
         let completed = Line {
             error,
             revision: answer.revision,
-            node: Some(&self.nodes[measurement.answered_by]),
+            node: Some(
+                measurement
+                    .answered_by
+                    .map_or(ordeal_system::Answerer::UNKNOWN, |node| &self.nodes[node]),
+            ),
             ..line(kind, value)
         };
         let wait = sink.complete(completed, measurement);

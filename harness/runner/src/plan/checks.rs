@@ -120,6 +120,16 @@ fn check_members(loaded: &Loaded, system: &System) -> Result<(), YamlError> {
         if let Fault::Membership(fault) = &entry.fault {
             let can = |change| members.is_some_and(|members| members.can(change));
             if let Some(change) = fault.needs().iter().find(|change| !can(**change)) {
+                let mut at_once = fault.clone();
+                at_once.join = ordeal_system::Join::VoteAtOnce;
+                if at_once.needs().iter().all(|change| can(*change)) {
+                    let message = format!(
+                        "the system `{}` does not define the change `{}`; add `join: vote-at-once` to this fault, or define it under `members:`",
+                        system.definition.name,
+                        change.name()
+                    );
+                    return Err(loaded.source.error(&path, message));
+                }
                 return refuse(&path, &format!("the change `{}`", change.name()));
             }
         }

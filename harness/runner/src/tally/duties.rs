@@ -55,7 +55,7 @@ impl Duties {
                 },
                 is_unmet: false,
                 node,
-                answered_by: node,
+                answered_by: Some(node),
                 home: node,
                 refused: false,
                 is_refusal: false,

@@ -46,8 +46,8 @@ pub(crate) struct Measurement {
     pub(crate) is_unmet: bool,
     /// Index of the node that was called.
     pub node: usize,
-    /// Index of the node that has answered. It differs if the client has turned to another one.
-    pub(crate) answered_by: usize,
+    /// Index of the node that has answered. It differs if the client has turned to another one, and is None if the client does not know.
+    pub(crate) answered_by: Option<usize>,
     /// The [number](super::KeyGroups) of the group that has its key. The tally sets it.
     #[serde(skip)]
     pub(crate) group: Option<usize>,
@@ -95,7 +95,7 @@ impl Measurement {
             outcome,
             is_unmet: false,
             node,
-            answered_by: node,
+            answered_by: Some(node),
             group: None,
             home: node,
             refused: false,

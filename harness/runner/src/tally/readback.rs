@@ -198,7 +198,7 @@ impl Reads {
         }
         if op.outcome == Outcome::Ok {
             self.called.insert(op.node);
-            self.answering.insert(op.answered_by);
+            self.answering.extend(op.answered_by);
         }
         let Some(node) = line.node.and_then(|node| self.nodes.get_mut(node)) else {
             return;

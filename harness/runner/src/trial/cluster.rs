@@ -275,8 +275,13 @@ pub(super) async fn restart(
         ),
         (leader.is_none(), "no node names a leader"),
         (
-            system.servers().len() < 3,
+            system.nodes.len() < 3,
             "it needs three nodes: set `promises.nodes`, or use --nodes",
+        ),
+        // Two are enough, because the other nodes can decide between them.
+        (
+            system.servers().len() < 2,
+            "it needs two nodes that serve clients: set `promises.nodes`, or use --nodes",
         ),
     ];
     if let Some((_, why)) = obstacles.iter().find(|(applies, _)| *applies) {

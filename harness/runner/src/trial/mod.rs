@@ -81,6 +81,13 @@ pub async fn try_operations(
             } else {
                 cluster::hint_on_readiness(plan, &probes).await
             };
+            // The node that has failed may only have waited for another one, whose log has the cause.
+            let others = plan
+                .system
+                .nodes
+                .iter()
+                .filter(|_| !plan.system.definition.roles.is_empty());
+            let error = deployment.with_logs(format!("{error:#}"), others).await;
             return Err(error.context(format!("cannot deploy the system{hint}")));
         }
         progress.phase("try the probes");

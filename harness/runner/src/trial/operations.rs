@@ -86,7 +86,18 @@ pub(super) async fn try_workload(
         // A read must find what was written through the first node.
         repeated.sort_by_key(|attempt| !kind.is_read_only(&attempt.invocation));
         for attempt in repeated {
-            elsewhere.push(caller.repeat_at(other, &attempt.invocation).await?);
+            // A write gets a new value, because a table with a unique key would refuse the same one again.
+            let is_same_operation = |next: &Invocation| next.f == attempt.invocation.f;
+            let mut fresh = (0..OPERATIONS_MAX).map_while(|_| generator.next());
+            let fresh = fresh
+                .find(is_same_operation)
+                .filter(|_| kind.has_unique_values());
+            let invocation = fresh.filter(|it| !kind.is_read_only(it));
+            elsewhere.push(
+                caller
+                    .repeat_at(other, invocation.as_ref().unwrap_or(&attempt.invocation))
+                    .await?,
+            );
         }
     }
     caller.connection.close().await;

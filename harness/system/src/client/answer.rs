@@ -30,10 +30,39 @@ pub struct Answer {
     pub unavailable: bool,
     /// The node refused the operation, because it is not the leader.
     pub refusal: Option<Refusal>,
-    /// Index of the node that has answered, if the client names it.
-    pub node: Option<usize>,
+    pub answerer: Answerer,
     /// A failure of the client program, for which the system is not to blame.
     pub client_failure: Option<ClientFailure>,
+}
+
+/// The node that has answered an operation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Answerer {
+    /// The client has only talked to the node that it was given.
+    Called,
+    /// The index of the node that the client names.
+    Named(usize),
+    /// The client says that it does not know, or names something that is no node, such as a proxy.
+    Unknown,
+}
+
+impl Answerer {
+    /// What a history has in place of the name of an [unknown](Self::Unknown) node.
+    pub const UNKNOWN: &str = "an unknown node";
+
+    /// `node` is the name, id or address in the client's answer, or null.
+    pub(super) fn named(system: &System, node: &Value) -> Answerer {
+        index_of(system, node).map_or(Answerer::Unknown, Answerer::Named)
+    }
+
+    /// The index of the node, if it is known.
+    pub fn index(self, called: usize) -> Option<usize> {
+        match self {
+            Answerer::Called => Some(called),
+            Answerer::Named(index) => Some(index),
+            Answerer::Unknown => None,
+        }
+    }
 }
 
 /// The error of a refused operation, unless the system file names another.
@@ -58,7 +87,7 @@ impl Refusal {
 }
 
 /// The index of the node with a name, id or address.
-pub(super) fn index_of(system: &System, node: &Value) -> Option<usize> {
+fn index_of(system: &System, node: &Value) -> Option<usize> {
     let name = &system.find_node(node)?.name;
     system.nodes.iter().position(|it| it.name == *name)
 }
@@ -98,7 +127,7 @@ impl Answer {
             revision: None,
             unavailable: true,
             refusal: None,
-            node: None,
+            answerer: Answerer::Called,
             client_failure: None,
         }
     }

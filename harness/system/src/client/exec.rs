@@ -30,7 +30,7 @@ use tokio::process::{ChildStdin, ChildStdout};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::answer::{Answer, ClientFailure, Exchange, NOT_LEADER, Outcome, Refusal, index_of};
+use super::answer::{Answer, Answerer, ClientFailure, Exchange, NOT_LEADER, Outcome, Refusal};
 use super::sdk;
 use crate::child::{self, Child, EXIT_GRACE};
 use crate::definition::ExecDefinition;
@@ -132,7 +132,8 @@ struct Response {
     /// The leader, or null if the node does not know it. Only followers send it.
     #[serde(default, deserialize_with = "present")]
     leader: Option<Json>,
-    /// The node that has answered, if the client may have been redirected.
+    /// The node that has answered, or null if the client does not know it. A client that only calls its own node leaves it out.
+    #[serde(default, deserialize_with = "present")]
     node: Option<Json>,
 }
 
@@ -508,9 +509,9 @@ fn parse(system: &System, line: &str) -> Result<Answer, ClientFailure> {
         unavailable: outcome != Outcome::Ok && error.as_deref() != Some("mismatch"),
         error: error.or_else(|| refusal.map(|_| NOT_LEADER.to_owned())),
         refusal,
-        node: response
-            .node
-            .and_then(|node| index_of(system, &Value::from(Serde(&node)))),
+        answerer: response.node.map_or(Answerer::Called, |node| {
+            Answerer::named(system, &Value::from(Serde(&node)))
+        }),
         revision: response.revision,
         client_failure: None,
     })

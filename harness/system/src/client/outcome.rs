@@ -3,7 +3,7 @@
 use minijinja::value::Value;
 use serde_json::Value as Json;
 
-use super::answer::{Answer, NOT_LEADER, Outcome, Refusal, UNREADABLE_VALUE, index_of};
+use super::answer::{Answer, Answerer, NOT_LEADER, Outcome, Refusal, UNREADABLE_VALUE};
 use crate::System;
 use crate::definition::Rule;
 use crate::template::{Engine, Expr, Text, to_json};
@@ -69,7 +69,8 @@ impl Rules {
                 value,
                 error: error.or_else(|| refusal.map(|_| NOT_LEADER.to_owned())),
                 refusal,
-                node: eval(&rule.node)?.and_then(|node| index_of(system, &node)),
+                answerer: eval(&rule.node)?
+                    .map_or(Answerer::Called, |node| Answerer::named(system, &node)),
                 revision: eval(&rule.revision)?
                     .and_then(|revision| revision.as_i64()?.try_into().ok()),
                 unavailable: false,

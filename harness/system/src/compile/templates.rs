@@ -142,6 +142,9 @@ impl Check<'_> {
                 .error("needs `daemon`; roles start in their own order"));
         }
         self.texts(&definition.files, &root.join("files"))?;
+        if let Some(run_as) = &definition.run_as {
+            self.texts(&run_as.env, &root.join("run_as").join("env"))?;
+        }
         self.commands(&definition.prepare, &root.join("prepare"))?;
         self.commands(&definition.settle, &root.join("settle"))?;
         self.commands(&definition.once.prepare, &root.join("once").join("prepare"))?;

@@ -12,6 +12,7 @@ pub(crate) mod origin;
 pub(crate) mod parameters;
 pub(crate) mod promises;
 pub(crate) mod roles;
+mod run_as;
 pub(crate) mod tls;
 
 use std::collections::BTreeMap;
@@ -61,6 +62,10 @@ pub struct Definition {
     /// The program that each node runs. Without any, the nodes are the services of the Compose file that
     /// `--on` names.
     pub daemon: Option<DaemonDefinition>,
+    /// The user that runs the daemons, the probes, `init`, `settle`, the chores and the changes of members. The default is root, which
+    /// always runs `prepare`, `faults` and `backup`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run_as: Option<run_as::RunAs>,
     /// For a cluster whose first node starts alone, and is joined by the others: each node gets its first start when the
     /// one before it is ready.
     #[serde(default)]
@@ -228,6 +233,10 @@ pub struct DaemonDefinition {
     /// exit code.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stop_log: Vec<String>,
+    /// True if it exits by design, and relies on a supervisor such as systemd to start it again. Ordeal then does that after each exit
+    /// that is no crash, and does not hold the exit against it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub supervised: bool,
     /// The environment variable that tells the daemon where to write its message trace. It is set
     /// for runs with the flight recorder.
     pub trace: Option<String>,

@@ -459,8 +459,33 @@ impl Deployment {
         settings.system.write_certificate(session, node).await?;
         self.commands(node, &["prepare"], &definition.prepare, settings)
             .await?;
+        self.hand_over_data(node, settings).await?;
         self.adopt(&node.name).await?;
         self.sync(node).await
+    }
+
+    /// Gives the user of `run_as` the data folders, and the files that only their owner may read.
+    async fn hand_over_data(&self, node: &Node, settings: &Settings) -> Result<()> {
+        let definition = &settings.system.definition;
+        let Some(run_as) = &definition.run_as else {
+            return Ok(());
+        };
+        let mut paths = definition.data.clone();
+        paths.extend(definition.secret.clone());
+        paths.extend(definition.tls.as_ref().and_then(|tls| tls.folder.clone()));
+        paths.extend(settings.system.private_files_of(node)?);
+
+        // The secret and the certificates may come later, or not at all.
+        let script = r#"for path; do [ ! -e "$path" ] || chown -RH -- "$0": "$path" || exit; done"#;
+        let argv = ["sh", "-c", script, &run_as.user].map(String::from);
+        let call = Call::new([argv.to_vec(), paths].concat()).limit(definition.setup_timeout());
+        let done = self.session(&node.name).run_with(call).await;
+        done.map(drop).with_context(|| {
+            format!(
+                "cannot give the data to the user of {}",
+                self.system.name_key(&["run_as"])
+            )
+        })
     }
 
     /// Syncs the system's data and configuration. Otherwise, a power cut could lose what the harness
@@ -503,7 +528,12 @@ impl Deployment {
     ) -> Result<()> {
         for command in commands {
             let argv = settings.system.engine.command(command, &settings.context);
-            let argv = argv.map_err(anyhow::Error::msg)?;
+            let mut argv = argv.map_err(anyhow::Error::msg)?;
+            // Preparing a host needs root.
+            if !keys.contains(&"prepare") {
+                let wrapped = settings.system.as_its_user(argv, &settings.context);
+                argv = wrapped.map_err(anyhow::Error::msg)?;
+            }
             // The command's conditions can omit all of its arguments.
             if !argv.is_empty() {
                 let call = Call::new(argv).limit(self.system.definition.setup_timeout());

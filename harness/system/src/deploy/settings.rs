@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anyhow::{Result, anyhow};
 use minijinja::value::Value;
-use ordeal_agent::requests::daemons::WriteDaemonFile;
+use ordeal_agent::requests::daemons::{SUPERVISED, WriteDaemonFile};
 use ordeal_control::Session;
 use ordeal_control::daemon::Daemon;
 
@@ -100,11 +100,15 @@ impl Settings {
         let argv = system
             .engine
             .command(&definition.argv, context)
+            .and_then(|argv| system.as_its_user(argv, context))
             .map_err(|why| anyhow!("{name}: daemon: {why}"))?;
         let mut env = BTreeMap::new();
         for (name, value) in &definition.env {
             let value = system.engine.render(value, context);
             env.insert(name.clone(), value.map_err(|why| anyhow!(why))?);
+        }
+        if definition.supervised {
+            env.insert(SUPERVISED.into(), "true".into());
         }
         if traced && let Some(variable) = &definition.trace {
             env.insert(variable.clone(), trace_file(definition));

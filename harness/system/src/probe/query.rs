@@ -83,6 +83,7 @@ impl CompiledQuery {
             }
             Self::Command(command) => {
                 let argv = system.engine.command(command, context).map_err(Mistake)?;
+                let argv = system.as_its_user(argv, context).map_err(Mistake)?;
                 let session = control.get(&node.name);
                 let session =
                     session.ok_or_else(|| Unanswered("its host is unreachable".into()))?;

@@ -207,6 +207,11 @@ impl Kind {
         self.0.removals.iter().any(|(name, _)| *name == f)
     }
 
+    /// True if its writes add elements to a collection, each only once, so that a system may refuse a repeated one.
+    pub fn has_unique_values(self) -> bool {
+        [Kind::SET, Kind::QUEUE, Kind::LOG, Kind::APPEND].contains(&self)
+    }
+
     pub fn has_transactions(self) -> bool {
         self.0.has_transactions
     }

@@ -25,6 +25,7 @@ use serde::{Deserialize, Serialize};
 pub use container::AgeOfJob;
 pub use exits::{AwaitEnd, AwaitExit, Exit, ReadExitOutput};
 pub use family::{Activity, MeasureActivity};
+pub use parent::SUPERVISED;
 pub(crate) use pidfile::Pidfile;
 pub use private_files::WriteDaemonFile;
 pub use records::{DaemonRecords, ForgetDaemon, ListDaemons, RecallDaemon, RegisterDaemon};

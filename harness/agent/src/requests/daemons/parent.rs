@@ -21,6 +21,9 @@ use crate::requests::host::{bell, paths, tools, volatile};
 const FORKED: &str = "ordeal: the program has exited and left processes in the background, which were killed. \
     A daemon must stay in the foreground; give it its option for that, such as --foreground or --daemonize=no\n";
 
+/// The variable in a daemon's command that has its parent start it again after each exit that is no crash.
+pub const SUPERVISED: &str = "ORDEAL_SUPERVISED";
+
 fn this_process() -> Result<Process> {
     Process::with_id(std::process::id()).context("cannot read /proc")
 }
@@ -56,8 +59,11 @@ pub(crate) fn run(pidfile: &str, is_meant_to_run: fn(&str) -> Result<bool>) -> R
     let daemon = Pidfile::new(pidfile);
     let started = Instant::now();
     let mut crashed = None;
+    let mut is_by_design = false;
     supervise(&daemon, || {
-        let (log, ..) = daemon.command()?;
+        let (log, _, argv) = daemon.command()?;
+        let (variables, _) = without_env(&argv);
+        let is_supervised = variables.iter().any(|(name, _)| *name == SUPERVISED);
         let from = daemon.record_start(&log)?;
         // Some emulators cannot do this. Orphans are then only known by their environment.
         let _ = unix::set_child_subreaper(Some(unix::getpid()));
@@ -72,8 +78,16 @@ pub(crate) fn run(pidfile: &str, is_meant_to_run: fn(&str) -> Result<bool>) -> R
         release_agent()?;
         let status = reap_until(process)?;
         let is_expected = daemon.was_told(process, code_of(status));
-        let line = if status.success() && !is_expected && Family::adopted(&daemon).kill() {
+        let has_forked =
+            status.success() && !is_expected && !is_supervised && Family::adopted(&daemon).kill();
+        is_by_design = is_supervised && !is_expected && is_plain_exit(status);
+        let line = if has_forked {
             Some(FORKED.to_owned())
+        } else if is_by_design {
+            Some(format!(
+                "ordeal: the daemon has exited with code {}\n",
+                code_of(status)
+            ))
         } else {
             last_words(status)
         };
@@ -81,7 +95,9 @@ pub(crate) fn run(pidfile: &str, is_meant_to_run: fn(&str) -> Result<bool>) -> R
             // The disk may be full.
             let _ = log.write_all(line.as_bytes());
         }
-        if !is_expected {
+        if is_by_design {
+            crashed = Some(process);
+        } else if !is_expected {
             daemon.record_exit(code_of(status), from..paths::size(&log))?;
             let has_crashed = is_worth_a_restart(code_of(status))
                 && (status.signal().is_some() || !daemon.has_logged_stop(&log, from)?);
@@ -90,9 +106,17 @@ pub(crate) fn run(pidfile: &str, is_meant_to_run: fn(&str) -> Result<bool>) -> R
         Ok(())
     })?;
     match crashed.filter(|_| daemon.is_of_system()) {
+        Some(process) if is_by_design => daemon.restart_after_exit(process),
         Some(process) => daemon.restart_after_crash(process, started.elapsed(), is_meant_to_run),
         None => Ok(()),
     }
+}
+
+/// False for a signal, also if a script passes it on as a code above 128.
+fn is_plain_exit(status: ExitStatus) -> bool {
+    // A shell gives these for a program that it cannot run, which no further start cures.
+    const CANNOT_RUN: i32 = 126;
+    status.code().is_some_and(|code| code < CANNOT_RUN)
 }
 
 /// Waits for the daemon, and meanwhile for the orphans of its children.

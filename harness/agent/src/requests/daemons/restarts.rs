@@ -92,11 +92,26 @@ impl Pidfile {
         Ok(signs.iter().any(|sign| end.contains(sign)))
     }
 
+    /// For a daemon that expects a supervisor. It is also restarted in tests, and always after the shortest delay.
+    pub(super) fn restart_after_exit(&self, exited: Process) -> Result<()> {
+        self.restart(exited, STABLE_AFTER, |_| Ok(true), "is supervised")
+    }
+
     pub(super) fn restart_after_crash(
+        &self,
+        crashed: Process,
+        uptime: Duration,
+        is_meant_to_run: fn(&str) -> Result<bool>,
+    ) -> Result<()> {
+        self.restart(crashed, uptime, is_meant_to_run, "has crashed")
+    }
+
+    fn restart(
         &self,
         crashed: Process,
         mut uptime: Duration,
         is_meant_to_run: fn(&str) -> Result<bool>,
+        why: &str,
     ) -> Result<()> {
         let system = &self.system();
         let is_due = || {
@@ -108,7 +123,7 @@ impl Pidfile {
         while is_due()? {
             let restarts = self.restarts()?.after_crash(std::mem::take(&mut uptime));
             self.note(&format!(
-                "the daemon has crashed, and is restarted in {:?}",
+                "the daemon {why}, and is restarted in {:?}",
                 restarts.delay()
             ));
             let deadline = Instant::now() + restarts.delay();

@@ -161,7 +161,10 @@ impl Timeline {
         let called = tracks.entry(track_of(op.node)).or_default();
         called.add_call(&call, op, error, is_neutral, &self.marks);
         if is_ok {
-            let answering = tracks.entry(track_of(op.answered_by)).or_default();
+            // If the node is unknown, all that is certain is that the clients of the called one were served.
+            let answering = tracks
+                .entry(track_of(op.answered_by.unwrap_or(op.node)))
+                .or_default();
             answering.successes.add(time_ns..time_ns, &self.marks);
         }
 
