@@ -7,7 +7,10 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 use ordeal_playbook::matrix::Cell;
 use ordeal_review::campaign::{CampaignRun, Stored};
+use ordeal_review::findings::known::Known;
+use ordeal_review::findings::known_in;
 use ordeal_runner::{Plan, Progress};
+use ordeal_store::RunFolder;
 use ordeal_store::exit::UsageError;
 
 use super::launcher::{Place, prepare_systems};
@@ -41,6 +44,7 @@ impl Campaign {
         for plan in &plans {
             place.check(plan)?;
         }
+        let known = Known::read(&Known::file(&place.store)).map_err(UsageError::wrap)?;
         let planned = self.cells.len();
         let mut finished = Vec::new();
         if self.resume {
@@ -51,6 +55,9 @@ impl Campaign {
                 prepare_systems(plan, kind, &progress)?;
             }
             finished = self.take_recorded(up_to_date(stored, &plans, place)?);
+            for run in finished.iter_mut().filter(|run| !run.is_as_expected()) {
+                run.known = known_in(&RunFolder::open(&place.store, &run.run)?, &known)?;
+            }
             progress.log(&format!(
                 "{} of {planned} runs are already done",
                 finished.len()
@@ -60,7 +67,7 @@ impl Campaign {
         if self.cells.is_empty() {
             progress.finish();
         } else {
-            let run = |pool: &Pool| Ok(self.run_all(pool, &mut finished));
+            let run = |pool: &Pool| Ok(self.run_all(pool, &known, &mut finished));
             let ran = Pool::scope(place, &plans, labs, progress, run)?;
             ended = ran.value.and(ran.released);
         }
@@ -87,7 +94,12 @@ impl Campaign {
         finished
     }
 
-    fn run_all(&self, pool: &Pool, finished: &mut Vec<CampaignRun>) -> anyhow::Result<()> {
+    fn run_all(
+        &self,
+        pool: &Pool,
+        known: &Known,
+        finished: &mut Vec<CampaignRun>,
+    ) -> anyhow::Result<()> {
         let (start, shared) = (Instant::now(), Mutex::new((0..self.cells.len(), finished)));
         let state = || shared.lock().expect("no trial panics");
         pool.each(
@@ -103,7 +115,8 @@ impl Campaign {
                 plan.stop_on_violation = self.stop_on_violation;
                 let ran = launcher.run(plan)?;
                 let run = CampaignRun::read(&ran.folder, ran.folder.read_json("run.json")?);
-                let run = run.context("the run has no results")?;
+                let mut run = run.context("the run has no results")?;
+                run.known = known_in(&ran.folder, known)?;
                 pool.progress.log(&self.line(at, &run));
                 if self.fail_fast && !run.is_as_expected() {
                     state().0 = 0..0;
@@ -123,8 +136,12 @@ impl Campaign {
             1 if run.has_symptom == Some(false) => "invalid with another symptom",
             _ => run.verdict.name(),
         };
+        let known = match run.known.join(", ") {
+            none if none.is_empty() => none,
+            ids => format!(" (known: {ids})"),
+        };
         format!(
-            "{:>4}/{} {} seed {}: {verdict}{}, {} operations, {}",
+            "{:>4}/{} {} seed {}: {verdict}{}{known}, {} operations, {}",
             at + 1,
             self.cells.len(),
             labels.join(" "),

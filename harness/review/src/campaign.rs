@@ -26,6 +26,9 @@ pub struct CampaignRun {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub has_symptom: Option<bool>,
     pub exit_code: u8,
+    /// See [`known_in`](crate::findings::known_in). Only the command that runs the campaign sets it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub known: Vec<String>,
     /// False if the run has to be repeated: it was interrupted, or the harness failed.
     pub is_complete: bool,
     #[serde(skip)]
@@ -56,7 +59,8 @@ pub struct CampaignRun {
 
 impl CampaignRun {
     pub fn is_as_expected(&self) -> bool {
-        self.verdict == self.expected && self.has_symptom != Some(false)
+        let is_excused = self.expected == Verdict::Valid && !self.known.is_empty();
+        is_excused || (self.verdict == self.expected && self.has_symptom != Some(false))
     }
 
     /// Reads a finished run of a campaign. Returns `None` for any other run.
@@ -82,6 +86,7 @@ impl CampaignRun {
             expected: mark.expected,
             has_symptom: mark.symptom.map(|it| results.has_symptom(&it)),
             exit_code: results.exit_code,
+            known: Vec::new(),
             is_complete: results.verdict == Verdict::Invalid
                 || results.harness.ok && results.interrupted.is_none(),
             plan: mark.plan,
@@ -177,6 +182,7 @@ pub fn finished(exit_code: u8, expected: Verdict) -> CampaignRun {
         expected,
         has_symptom: None,
         exit_code,
+        known: Vec::new(),
         is_complete: exit_code != 3,
         plan: String::new(),
         build: BTreeSet::new(),

@@ -203,7 +203,9 @@ pub(super) fn recorded(store: &Path, name: &str) -> anyhow::Result<Stored> {
 /// missed an expected violation is as bad as an unknown verdict.
 fn exit(finished: &[CampaignRun], skipped: usize) -> Exit {
     let any = |is_bad: fn(&CampaignRun) -> bool| finished.iter().any(is_bad);
-    if any(|run| run.verdict == Verdict::Invalid && run.expected != Verdict::Invalid) {
+    if any(|run| {
+        run.verdict == Verdict::Invalid && run.expected != Verdict::Invalid && run.known.is_empty()
+    }) {
         Exit::Invalid
     } else if any(|run| run.exit_code == 3) {
         Exit::Harness
@@ -246,6 +248,15 @@ mod tests {
         assert_eq!(ends(&[1, 1], Verdict::Invalid, 0), Exit::Valid);
         assert_eq!(ends(&[1, 0], Verdict::Invalid, 0), Exit::Unknown);
         assert_eq!(ends(&[1, 3], Verdict::Invalid, 0), Exit::Harness);
+        let known = CampaignRun {
+            known: vec!["F0123abcd".into()],
+            ..finished(1, Verdict::Valid)
+        };
+        assert_eq!(exit(std::slice::from_ref(&known), 0), Exit::Valid);
+        assert_eq!(
+            exit(&[known, finished(1, Verdict::Valid)], 0),
+            Exit::Invalid
+        );
         let other_bug = CampaignRun {
             has_symptom: Some(false),
             ..finished(1, Verdict::Invalid)

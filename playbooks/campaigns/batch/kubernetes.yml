@@ -41,11 +41,12 @@ spec:
           env:
             - {name: WORK, value: run --matrix campaigns/node --seed 1 --resume}
           command: [sh, -c]
+          # A pod that is deleted heals its faults, and then ends with a code that is not final, so that a new one goes on.
           args:
-            - >-
-              exec ordeal $WORK
-              --shard $((JOB_COMPLETION_INDEX + 1))/8
-              --store /campaign/shard-$JOB_COMPLETION_INDEX
+            - |
+              ordeal $WORK --shard $((JOB_COMPLETION_INDEX + 1))/8 --store /campaign/shard-$JOB_COMPLETION_INDEX &
+              trap 'kill $!; wait; exit 143' TERM
+              wait $!
           volumeMounts:
             - {name: campaign, mountPath: /campaign}
       volumes:

@@ -132,7 +132,8 @@ pub struct Finding {
     pub occurrences: Vec<Occurrence>,
     /// The findings that all its runs have too. It may be only a symptom of these.
     pub only_with: Vec<String>,
-    /// The finding below which it is listed, because at least half of its runs have that one too.
+    /// The finding below which it is listed, because at least half of its runs have that one too, or because it has the same symptom
+    /// and may need the same faults.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub listed_with: Option<String>,
     /// The kinds of faults that are part of its ID.
@@ -517,6 +518,34 @@ pub fn of_store(store: &Path, known: &Known) -> Result<(Vec<Finding>, Vec<anyhow
     Ok((group(&all, known), errors))
 }
 
+/// The IDs of a run's findings, if it has some and all are known. Such a run does not fail a command.
+///
+/// Empty if the harness has failed, because the run may then have missed a new one.
+pub fn known_in(folder: &RunFolder, known: &Known) -> Result<Vec<String>> {
+    if known.findings.is_empty() {
+        return Ok(Vec::new());
+    }
+    let Some(results) = folder
+        .results()?
+        .filter(|results| results.harness.ok && results.interrupted.is_none())
+    else {
+        return Ok(Vec::new());
+    };
+    let occurrences = Occurrence::all(
+        &folder.name(),
+        folder,
+        &folder.read_json("run.json")?,
+        &results,
+    );
+    let findings = group(&occurrences, known);
+    let is_covered = findings.iter().all(|finding| finding.state == State::Known)
+        && findings
+            .iter()
+            .any(|finding| finding.verdict == results.verdict);
+    let covered = findings.into_iter().filter(|_| is_covered);
+    Ok(covered.map(|finding| finding.id).collect())
+}
+
 /// The warning about a finding that [needs no fault](Finding::fails_without_faults).
 pub fn warning_without_faults(workload: &str) -> String {
     format!(
@@ -525,6 +554,14 @@ pub fn warning_without_faults(workload: &str) -> String {
 }
 
 impl Finding {
+    /// True if only their faults tell the two apart.
+    pub fn has_symptom_of(&self, other: &Finding) -> bool {
+        let symptom = |finding: &Finding| finding.example.failure.signatures().swap_remove(0);
+        self.system == other.system
+            && self.differs == other.differs
+            && symptom(self) == symptom(other)
+    }
+
     /// Its entry in the list, which is added if there is none.
     pub fn note_in<'a>(&self, known: &'a mut Known) -> &'a mut known::Entry {
         let entry = known.entry_or_new(&self.id);

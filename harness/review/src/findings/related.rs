@@ -1,4 +1,7 @@
 //! Relates the findings that the same runs show. One bug often breaks several workloads, each with an anomaly of its own.
+//!
+//! One bug also shows after many different faults. So findings with the same symptom stay together too, until shrinking has shown that
+//! they need different faults. Each keeps its ID, so that a known finding covers no more than it was seen with.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
@@ -17,10 +20,11 @@ pub(super) fn list_together(findings: &mut [Finding]) {
         // A failure without faults is in most runs, and so says nothing about the others.
         let class = |it: &Finding| (it.state, it.verdict, it.example.faults.is_empty());
         let head = heads.iter().copied().find(|head| {
-            class(&findings[*head]) == class(own)
-                && shared[at]
-                    .get(head)
-                    .is_some_and(|runs| 2 * runs >= own.runs.len())
+            let shares_runs = shared[at]
+                .get(head)
+                .is_some_and(|runs| 2 * runs >= own.runs.len());
+            let head = &findings[*head];
+            class(head) == class(own) && (shares_runs || may_be_one_bug(head, own))
         });
         heads.extend(head.is_none().then_some(at));
         places.insert(own.id.clone(), (head.unwrap_or(at), head.is_some()));
@@ -33,6 +37,12 @@ pub(super) fn list_together(findings: &mut [Finding]) {
         findings[at].listed_with = head.map(|head| findings[head].id.clone());
     }
     findings.sort_by_key(|it| places[&it.id]);
+}
+
+/// True for two findings that differ only in their faults, unless both have been shrunk to those that they need.
+fn may_be_one_bug(one: &Finding, other: &Finding) -> bool {
+    let is_shrunk = |finding: &Finding| finding.occurrences.iter().any(|it| it.has_recipe);
+    one.has_symptom_of(other) && !(is_shrunk(one) && is_shrunk(other))
 }
 
 /// For each finding, how many of its runs have each other one.

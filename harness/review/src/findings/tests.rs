@@ -114,13 +114,33 @@ fn an_anomaly_is_one_finding_for_each_smallest_set_of_faults_on_a_build() {
     assert_eq!(
         shown.collect::<Vec<_>>(),
         [
-            ("lost in set, after disk, power-cut", 1),
             ("lost in set, after power-cut", 3),
+            ("lost in set, after disk, power-cut", 1),
             ("lost in set, after damage, stop", 1),
         ]
     );
     let before_shrinking = group(&all[..1], &Known::default()).remove(0);
-    assert!(findings[1].former_ids.contains(&before_shrinking.id));
+    assert!(findings[0].former_ids.contains(&before_shrinking.id));
+}
+
+#[test]
+fn one_symptom_has_one_heading_until_both_findings_are_shrunk() {
+    for (recipes, is_together) in [
+        ([false, false], true),
+        ([true, false], true),
+        ([true, true], false),
+    ] {
+        let mut all = [seen(1, None, &["kill"]), seen(2, None, &["pause"])];
+        for (occurrence, has_recipe) in all.iter_mut().zip(recipes) {
+            occurrence.has_recipe = has_recipe;
+        }
+        let findings = group(&all, &Known::default());
+        assert_eq!(
+            findings[1].listed_with.is_some(),
+            is_together,
+            "{recipes:?}"
+        );
+    }
 }
 
 #[test]
@@ -143,7 +163,7 @@ fn stale_reads_join_a_graver_violation_with_their_faults_but_never_hide_it() {
         |runs: &str| (State::New, runs.to_owned()),
         |runs: &str| (State::Known, runs.to_owned()),
     );
-    assert_eq!(runs(&Known::default()), [new("day-3"), new("day-1 day-2")]);
+    assert_eq!(runs(&Known::default()), [new("day-1 day-2"), new("day-3")]);
     for (run, expected) in [
         (0, vec![new("day-3"), new("day-2"), listed("day-1")]),
         (1, vec![new("day-3"), listed("day-1 day-2")]),

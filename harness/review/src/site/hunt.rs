@@ -41,7 +41,7 @@ struct Stored {
 }
 
 /// The names of the runs that have had a scene.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct SceneRuns {
     /// These had no other fault.
     pub rehearsals: BTreeSet<String>,

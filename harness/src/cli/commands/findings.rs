@@ -212,7 +212,7 @@ fn describe(finding: &Finding, related: &[Finding]) -> String {
         lines.push(format!("            {}", clip(&example.reason, 200)));
     }
     lines.extend(finding.link.iter().map(|it| format!("  link:     {it}")));
-    for Finding {
+    for other @ Finding {
         id,
         state,
         headline,
@@ -221,8 +221,13 @@ fn describe(finding: &Finding, related: &[Finding]) -> String {
         ..
     } in related
     {
+        let relation = if other.has_symptom_of(finding) {
+            "likewise:"
+        } else {
+            "with it: "
+        };
         lines.push(format!(
-            "  with it:  {id} ({}) {headline}",
+            "  {relation} {id} ({}) {headline}",
             <&str>::from(*state)
         ));
         lines.push(format!(

@@ -5,11 +5,14 @@ use std::path::PathBuf;
 
 use anyhow::ensure;
 use clap::Args;
+use ordeal_control::stderr::note;
 use ordeal_launch::Launcher;
 use ordeal_launch::campaign::Campaign;
 use ordeal_launch::trials::Labs;
 use ordeal_playbook::Loaded;
 use ordeal_playbook::matrix::{self, Cell};
+use ordeal_review::findings::known::Known;
+use ordeal_review::findings::known_in;
 use ordeal_runner::{Plan, Progress};
 
 use crate::cli::arguments::{Set, Shard, parameter};
@@ -115,10 +118,22 @@ impl Run {
         plan.check_manual_steps(at_terminal)
             .map_err(UsageError::wrap)?;
         context.place().check(&plan)?;
+        let list = Known::file(&context.store);
+        let known = Known::read(&list).map_err(UsageError::wrap)?;
+
         let progress = Progress::new(context.json);
         let run = |launcher: &Launcher| launcher.run(plan.clone());
         let ran = Launcher::scope(&context.place(), [&plan], self.keep, progress, run)?;
-        let exit = show::show(context, &ran.value.report)?;
+        let mut exit = show::show(context, &ran.value.report)?;
+
+        let ids = known_in(&ran.value.folder, &known)?;
+        if !ids.is_empty() {
+            let (ids, list) = (ids.join(", "), list.display());
+            note(format_args!(
+                "known: this run has only {ids} of {list}, so the exit code is 0"
+            ));
+            exit = Exit::Valid;
+        }
         context.conclude(exit, ran.released)
     }
 

@@ -8,3 +8,4 @@ mod reach;
 mod secrets;
 mod support;
 mod tools;
+mod topologies;

@@ -139,7 +139,10 @@ fn without_version(folder: &Folder) -> String {
     if packages.is_empty() {
         return format!("version unknown ({why})");
     }
-    format!("version unknown ({why}); packages: {}", packages.join(", "))
+    format!(
+        "from {}; its servers have not reported a version ({why})",
+        packages.join(", ")
+    )
 }
 
 /// `register, clients: 2n, rate: 200/s`.

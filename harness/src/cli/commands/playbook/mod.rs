@@ -58,9 +58,9 @@ enum Action {
     Explain {
         /// Playbook to explain: a file or a name
         playbook: PathBuf,
-        /// Seed of the plan
-        #[arg(long, default_value_t = 1)]
-        seed: u64,
+        /// Seed of the plan [default: that of the playbook, or 1]
+        #[arg(long)]
+        seed: Option<u64>,
         #[command(flatten)]
         set: Set,
     },
@@ -116,6 +116,9 @@ impl Playbook {
                 seed,
                 set,
             } => {
+                let loaded =
+                    ordeal_playbook::load(&playbook, &set.values()).map_err(UsageError::wrap)?;
+                let seed = seed.or(loaded.playbook.seed).unwrap_or(1);
                 let plan =
                     Plan::read(&playbook, &set.values(), Some(seed)).map_err(UsageError::wrap)?;
                 warn_of_late_entries(&plan);
