@@ -5,14 +5,14 @@ use std::process::Command;
 use anyhow::{Context as _, bail};
 use ordeal_checker::Verdict;
 use ordeal_launch::launcher::{FinishedRun, Place};
-use ordeal_launch::trials::{Labs, Outcome, Pool, Source};
+use ordeal_launch::trials::{Labs, Outcome, Pool};
 use ordeal_review::report::many;
 use ordeal_runner::{Plan, Progress};
-use ordeal_store::verdict::Results;
 use ordeal_store::verdict::failure::Failure;
 use serde::Serialize;
 
 use super::failure_rate::{CONFIDENCE, FailureRate};
+use super::repetitions::{Counts, Enough, repeat};
 
 #[derive(Debug, Serialize)]
 pub struct Finding {
@@ -157,24 +157,26 @@ impl Search<'_> {
     fn measure(&self, commit: &str) -> anyhow::Result<(Failure, FailureRate)> {
         const FAILURES_ENOUGH: u32 = 4;
         self.build(commit)?;
-        let (mut failure, mut failed, mut runs) = (None, 0, 0);
-        while failed < FAILURES_ENOUGH && runs < self.runs_max {
-            for results in self.run_some(
-                commit,
-                (FAILURES_ENOUGH - failed).min(self.runs_max - runs),
-                None,
-            )? {
-                if results.verdict != Verdict::Invalid && !results.harness.ok {
-                    bail!(
-                        "cannot test {commit}: {}",
-                        results.harness.errors.join("; ")
-                    );
-                }
-                failure = failure.or_else(|| Failure::of(&results));
-                failed += u32::from(failure.as_ref().is_some_and(|it| it.is_in(&results)));
-                runs += 1;
+
+        // The first violation says what to look for.
+        let mut failure = None;
+        let enough = Enough::Failures(FAILURES_ENOUGH);
+        let counts = self.repeat(commit, None, self.runs_max, enough, |run| {
+            let results = run.report.results();
+            if results.verdict != Verdict::Invalid && !results.harness.ok {
+                bail!(
+                    "cannot test {commit}: {}",
+                    results.harness.errors.join("; ")
+                );
             }
-        }
+            failure = failure.take().or_else(|| Failure::of(results));
+            let outcome = failure
+                .as_ref()
+                .map(|failure| Outcome::of(results, failure));
+            Ok(outcome.unwrap_or(Outcome::Passed))
+        })?;
+
+        let (failed, runs) = (counts.failed, counts.whole());
         let failure = failure.with_context(|| {
             format!("{commit} did not fail in {runs} runs; use --runs for more")
         })?;
@@ -187,17 +189,17 @@ impl Search<'_> {
             self.pool.progress.log(&format!("{error:#}"));
             return Ok(Judgement::Skipped);
         }
-        let (mut passed, mut left) = (0, 2 * needed);
-        while passed < needed && left > 0 {
-            for results in self.run_some(commit, left.min(needed - passed), Some(failure))? {
-                match Outcome::of(&results, failure) {
-                    Outcome::Failed => return Ok(Judgement::Bad),
-                    outcome => passed += u32::from(outcome == Outcome::Passed),
-                }
-                left -= 1;
-            }
-        }
-        Ok(if passed == needed {
+        let judge = |run: &FinishedRun| Ok(Outcome::of(run.report.results(), failure));
+        let counts = self.repeat(
+            commit,
+            Some(failure),
+            2 * needed,
+            Enough::Passes(needed),
+            judge,
+        )?;
+        Ok(if counts.failed > 0 {
+            Judgement::Bad
+        } else if counts.passed == needed {
             Judgement::Good
         } else {
             Judgement::Skipped
@@ -217,14 +219,16 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// Makes fewer runs if one has the failure.
-    fn run_some(
+    /// Runs the current build. Each run has a new seed, unless the playbook names one.
+    fn repeat(
         &self,
         commit: &str,
-        count: u32,
         failure: Option<&Failure>,
-    ) -> anyhow::Result<Vec<Results>> {
-        let plans = (0..count).map(|_| {
+        runs_max: u32,
+        enough: Enough,
+        judge: impl FnMut(&FinishedRun) -> anyhow::Result<Outcome> + Send,
+    ) -> anyhow::Result<Counts> {
+        let plan = || {
             let loaded = self.plan.loaded.clone();
             let seed = loaded.playbook.seed.unwrap_or_else(rand::random);
             Ok(Plan {
@@ -233,20 +237,12 @@ impl Search<'_> {
                 awaits: failure.cloned(),
                 ..Plan::of(loaded, seed)?
             })
-        });
-        let has_it = |ran: &FinishedRun| failure.is_some_and(|it| it.is_in(ran.report.results()));
-        let runs = self.pool.run_until(
-            Source::Repeat,
-            &plans.collect::<anyhow::Result<Vec<_>>>()?,
-            has_it,
-        )?;
+        };
+        let counts = repeat(self.pool, runs_max, enough, plan, judge)?;
         if self.pool.is_closed() {
             bail!("interrupted");
         }
-        Ok(runs
-            .values()
-            .map(|it| it.report.results().clone())
-            .collect())
+        Ok(counts)
     }
 }
 

@@ -19,11 +19,12 @@ pub mod lab_times;
 mod page;
 mod promises;
 pub mod rediscovery;
-#[cfg(test)]
-mod reference;
+mod repetitions;
 pub mod retest;
 pub mod shrink;
 pub mod sweep;
+#[cfg(test)]
+mod tests;
 mod timeline;
 pub mod tryout;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::{Result, bail, ensure};
 use ordeal_checker::Verdict;
 use ordeal_launch::launcher::{FinishedRun, Place};
-use ordeal_launch::trials::{Build, Labs, Pool, Source, doubt};
+use ordeal_launch::trials::{Build, Labs, Outcome, Pool, doubt};
 use ordeal_review::findings::known::Known;
 use ordeal_review::findings::{self, Finding, Occurrence, State};
 use ordeal_runner::{Plan, Progress};
@@ -18,6 +18,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::failure_rate::{CONFIDENCE, FailureRate};
+use super::repetitions::{Enough, repeat};
 use super::shrink::plan_to_repeat;
 
 /// The runs on each build, if it is not known how often the finding recurs.
@@ -120,14 +121,13 @@ pub fn retest(
                 finding.example.build
             ));
             for _ in 0..runs_max.div_ceil(FIRST_RUNS) {
-                for ran in pool.repeat(old, FIRST_RUNS)? {
-                    let harness = &ran.report.results().harness;
-                    ensure!(
-                        harness.ok,
-                        "cannot test the old build: {}",
-                        harness.errors.join("; ")
-                    );
-                }
+                let judge = |run: &FinishedRun| {
+                    let results = run.report.results();
+                    let errors = results.harness.errors.join("; ");
+                    ensure!(results.harness.ok, "cannot test the old build: {errors}");
+                    Ok(Outcome::of(results, failure))
+                };
+                repeat(pool, FIRST_RUNS, Enough::Never, || Ok(old.clone()), judge)?;
                 retest.before = rate(&recorded, failure);
                 if retest.before.failed > 0 || pool.is_closed() {
                     break;
@@ -188,32 +188,33 @@ fn old_build(
 impl Retester<'_> {
     /// Makes runs until so many have passed, or one has failed.
     fn pass(&self, needed: u32, retest: &mut Retest) -> Result<()> {
-        while retest.failed_in.is_none() && !self.pool.is_closed() {
-            let left = self.runs_max - retest.passed - retest.inconclusive.len() as u32;
-            let count @ 1.. = left.min(needed.saturating_sub(retest.passed)) else {
-                break;
-            };
-            let is_enough = |ran: &FinishedRun| {
-                self.failure.is_in(ran.report.results()) || !ran.report.results().harness.ok
-            };
-            let plans = vec![self.plan.clone(); count as usize];
-            for ran in self
-                .pool
-                .run_until(Source::Repeat, &plans, is_enough)?
-                .values()
-            {
-                self.count(ran, retest)?;
-            }
-            if retest.failed_in.is_none() {
+        if retest.failed_in.is_some() {
+            return Ok(());
+        }
+        let runs_left = self.runs_max - retest.passed - retest.inconclusive.len() as u32;
+        let enough = Enough::Passes(needed.saturating_sub(retest.passed));
+        let judge = |run: &FinishedRun| {
+            let outcome = self.count(run, retest)?;
+            if outcome == Outcome::Passed {
+                let passed = retest.passed;
                 self.pool
                     .progress
-                    .log(&format!("{} of {needed} runs have passed", retest.passed));
+                    .log(&format!("{passed} of {needed} runs have passed"));
             }
-        }
-        Ok(())
+            Ok(outcome)
+        };
+        repeat(
+            self.pool,
+            runs_left,
+            enough,
+            || Ok(self.plan.clone()),
+            judge,
+        )
+        .map(drop)
     }
 
-    fn count(&self, ran: &FinishedRun, retest: &mut Retest) -> Result<()> {
+    /// Adds a run to the result. A known finding is no reason against a fix, and any other violation is.
+    fn count(&self, ran: &FinishedRun, retest: &mut Retest) -> Result<Outcome> {
         let (name, results, record) = (
             ran.folder.name(),
             ran.report.results(),
@@ -222,9 +223,9 @@ impl Retester<'_> {
         retest.build = findings::build(&ran.folder, &record);
         if self.failure.is_in(results) {
             (retest.failed_in, retest.fails_as) = (Some(name), None);
-            return Ok(());
+            return Ok(Outcome::Failed);
         } else if retest.failed_in.is_some() {
-            return Ok(());
+            return Ok(Outcome::Undecided("another run has failed".into()));
         }
         ensure!(
             results.harness.ok,
@@ -240,12 +241,14 @@ impl Retester<'_> {
             others.find(|it| it.state != State::Known && it.verdict == Verdict::Invalid)
         {
             (retest.failed_in, retest.fails_as) = (Some(name), Some(other.title));
+            Ok(Outcome::Failed)
         } else if let Some(why) = doubt(results).or_else(|| missing_fault(self.original, results)) {
             retest.inconclusive.push(format!("{name}: {why}"));
+            Ok(Outcome::Undecided(why))
         } else {
             retest.passed += 1;
+            Ok(Outcome::Passed)
         }
-        Ok(())
     }
 }
 

@@ -345,14 +345,6 @@ impl Pool {
         )?;
         Ok(std::mem::take(&mut state().1))
     }
-
-    /// Runs a plan several times.
-    pub fn repeat(&self, plan: &Plan, times: u32) -> Result<Vec<FinishedRun>> {
-        let runs = self.run_until(Source::Repeat, &vec![plan.clone(); times as usize], |_| {
-            false
-        })?;
-        Ok(runs.into_values().collect())
-    }
 }
 
 impl Lease<'_> {

@@ -5,7 +5,7 @@ mod inference;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
-use ordeal_launch::launcher::{Place, changed};
+use ordeal_launch::launcher::{FinishedRun, Place, changed};
 use ordeal_launch::trials::{Labs, Outcome, Pool};
 use ordeal_playbook::Playbook;
 use ordeal_runner::{Plan, Progress};
@@ -15,6 +15,7 @@ use ordeal_store::verdict::failure::Failure;
 use ordeal_store::verdict::{FaultRecord, Results};
 use ordeal_yaml::units::Span;
 
+use crate::repetitions::{Enough, repeat};
 pub use inference::{Experiment, Explanation, TIMES_MAX};
 use inference::{Suspect, Trials};
 
@@ -51,14 +52,13 @@ pub fn explain(
             variant.with_context(|| format!("cannot plan faults {}", list(numbers)))?;
         (variant.stop_on_violation, variant.awaits) = (true, Some(failure.clone()));
         variant.purpose = Some(format!("explain {name}: faults {}", list(numbers)));
-        let mut trials = Trials::default();
-        for ran in pool.repeat(&variant, times)? {
-            *match Outcome::of(ran.report.results(), failure) {
-                Outcome::Failed => &mut trials.failed,
-                Outcome::Passed => &mut trials.passed,
-                Outcome::Interrupted | Outcome::Undecided(_) => &mut trials.inconclusive,
-            } += 1;
-        }
+        let judge = |run: &FinishedRun| Ok(Outcome::of(run.report.results(), failure));
+        let counts = repeat(pool, times, Enough::Never, || Ok(variant.clone()), judge)?;
+        let trials = Trials {
+            failed: counts.failed,
+            passed: counts.passed,
+            inconclusive: counts.undecided + counts.interrupted,
+        };
         if pool.is_closed() {
             bail!("interrupted before the cause was found");
         }

@@ -97,6 +97,16 @@ pub(super) struct HuntFinding {
     only_with: Vec<String>,
 }
 
+impl HuntFinding {
+    /// True if it is listed below `head` because it has the same symptom after other faults. One with a recipe has its own heading.
+    pub(super) fn is_alike(&self, head: &HuntFinding) -> bool {
+        self.listed_with.as_ref() == Some(&head.id)
+            && self.failure.signatures()[0] == head.failure.signatures()[0]
+            && self.known == head.known
+            && self.smallest.is_none()
+    }
+}
+
 impl StoredRun {
     /// None for a run that has not ended.
     fn read(

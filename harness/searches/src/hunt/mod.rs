@@ -1,84 +1,57 @@
 //! The search of `ordeal hunt`.
 //!
-//! With only a system file, it has [`stages`]: each fault alone, sweeps, [`scenes`], and random episodes. A [`grammar`]
-//! generates those, steered by what the hunt has [reached](reach). The others work in [`passes`].
+//! A hunt is a list of stages, each of which implements [`stage::Stage`]. With only a system file, these are [`basics`], [`sweeps`],
+//! [`scenes`] and random [`episodes`]; all but the last work in [`passes`]. With playbooks, the only stage is [`variations`].
+//! [`standard`] chooses them.
 //!
-//! With playbooks, it works like a coverage-guided fuzzer. Each run is reduced to the [`behaviours`] that it
-//! showed. The next schedule is a mutation of an earlier one, chosen by how rare its behaviours are.
-//!
-//! A hunt has no state besides a file in the folder of each of its runs. So it resumes from the
-//! store, and shards are combined by merging their stores.
+//! The [`engine`] asks the stages for work whenever a lab is free, and shrinks what they find. [`results`] stores a [`record`] with each
+//! run and tells all stages, and [`status`] sums up. The [`findings`] are those of the store.
 
+mod adaptation;
+mod basics;
 mod behaviours;
-mod corpus;
-mod draws;
+mod engine;
+mod episodes;
 mod findings;
 mod grammar;
 mod passes;
 mod reach;
+mod record;
+mod results;
 mod scenarios;
 mod scenes;
 mod schedule;
-mod sources;
-mod stages;
+mod stage;
 pub mod standard;
 mod status;
 mod subject;
 mod summary;
+mod sweeps;
 #[cfg(test)]
 mod tests;
+mod variations;
+mod work_list;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, HashSet};
 use std::fs::File;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use anyhow::bail;
-use ordeal_control::cluster::Kind;
-use ordeal_launch::launcher::{FinishedRun, Place};
-use ordeal_launch::trials::{Build, Labs, Pool, doubt};
+use anyhow::Result;
+use ordeal_launch::launcher::Place;
+use ordeal_launch::trials::Labs;
 use ordeal_playbook::Playbook;
 use ordeal_review::findings::known::Known;
-use ordeal_review::site::SceneRuns;
-use ordeal_runner::{Plan, Progress};
-use ordeal_store::verdict::failure::Failure;
-use ordeal_store::{RunFolder, sweeps};
-use serde::{Deserialize, Serialize};
+use ordeal_runner::Plan;
+use ordeal_store::verdict::Results;
 
-use super::shrink::Shrunk;
-use corpus::{Attempt, Corpus};
+use crate::call_coverage::CallCoverage;
 use findings::StoreView;
-use grammar::{Grammar, Outline};
+use grammar::Situation;
 pub use passes::Pass;
-use reach::Reached;
-use scenes::Scenes;
-use schedule::Schedule;
-use stages::{Stage, Swept};
+use stage::{Origin, Overview, Stage, Work};
 use standard::Search;
 use summary::Summary;
-
-const FILE: &str = "hunt.json";
-/// The hunt stops if the harness fails this often in a row.
-const HARNESS_FAILURES_MAX: u32 = 3;
-
-/// The contents of [`FILE`].
-#[derive(Debug, Default, Serialize, Deserialize)]
-struct Record {
-    hunt: String,
-    attempt: Attempt,
-    /// False if the run proves nothing.
-    is_decided: bool,
-    shrunk: Vec<(Failure, Shrunk)>,
-    #[serde(default)]
-    reached: Reached,
-    /// True if it takes the place of a run that the hunt's own load has left undecided.
-    #[serde(default)]
-    is_repetition: bool,
-    /// Its number among the runs with single faults, unless the time was over before its end.
-    basic: Option<usize>,
-    #[serde(default)]
-    scenes: Vec<scenes::Account>,
-}
 
 #[derive(Debug, Clone)]
 pub struct Options {
@@ -135,54 +108,48 @@ impl Goal {
         let unusual = kinds.filter(|kind| usual.iter().all(|it| it != kind));
         Goal::Symptom(symptom.to_owned(), unusual.collect())
     }
+
+    fn is_symptom_in(&self, results: &Results) -> bool {
+        let Goal::Symptom(symptom, kinds) = self else {
+            return false;
+        };
+        let has_struck = |kind: &&str| {
+            let mut turns = results.faults.iter();
+            turns.any(|turn| turn.kind == *kind && turn.is_effective())
+        };
+        results.has_symptom(symptom) && kinds.iter().all(has_struck)
+    }
 }
 
-/// A playbook, and the attempts that vary it.
-struct Track {
+/// A playbook of the hunt. If the stages generate their own, it only says what those need.
+struct HuntedPlaybook {
+    /// The same for all commands and shards that continue each other.
     id: String,
     plan: Plan,
-    corpus: Corpus,
-    /// The number of its runs that have begun.
-    begun: usize,
+    /// Those that its runs have shown.
+    behaviours: HashSet<u64>,
 }
 
-/// A run that is about to begin.
-#[derive(Clone)]
-struct Draw {
-    track: usize,
-    schedule: Schedule,
-    plan: Plan,
-    outline: Outline,
-    part: Part,
-}
-
-#[derive(Clone)]
-enum Part {
-    Basic(usize),
-    Scene(scenes::Task),
-    Episode,
-    /// It takes the place of a run that the hunt's own load has left undecided.
-    Repetition,
+/// When this command first worked on a pass, and how much of it was done then.
+#[derive(Clone, Copy)]
+struct PassStart {
+    at: Instant,
+    done: usize,
 }
 
 pub struct Hunter {
     options: Options,
     place: Place,
-    /// They take turns. There is at least one.
-    tracks: Vec<Track>,
-    grammar: Option<Grammar>,
-    stages: Vec<Stage>,
-    /// The numbers of the runs with single faults that have not begun, and of those that were made.
-    basics: (BTreeSet<usize>, BTreeSet<usize>),
-    sweeps: Vec<Plan>,
-    /// By the name of the sweep's folder.
-    swept: BTreeMap<String, Swept>,
+    /// There is at least one.
+    playbooks: Vec<HuntedPlaybook>,
+    /// In the order of their yield.
+    stages: Vec<Box<dyn Stage>>,
+    /// Those that the logs of generated runs are searched for.
+    situations: Vec<Situation>,
+    /// The work that the sweeps and the scenes share.
+    calls: CallCoverage,
     view: StoreView,
-    /// When this command first worked on each pass, and how much of that was done then.
-    passes_begun: BTreeMap<Pass, (Instant, usize)>,
-    scenes: Scenes,
-    /// By the name of the scene.
-    scene_runs: BTreeMap<String, SceneRuns>,
+    passes_begun: BTreeMap<Pass, PassStart>,
     /// Tells the site that the hunt is running.
     announcement: Option<File>,
     /// The number of latest runs in which the harness failed.
@@ -195,314 +162,86 @@ pub struct Hunter {
 impl Hunter {
     /// A hunt that ignores earlier runs.
     pub fn new(place: Place, search: Search, options: Options) -> Self {
-        let Search {
-            plans,
-            grammar,
-            dropped,
-            mut stages,
-            mut scenes,
-            sweeps,
-        } = search;
-        scenes.shard = options.shard;
-        scenes.last_pass = options.last_pass;
-        stages.retain(|it| *it != Stage::Episodes || options.last_pass.is_none());
-        let playbooks = || plans.iter().map(|plan| &plan.loaded.playbook);
-        let entries = playbooks().flat_map(|playbook| playbook.faults.iter());
         let mut summary = Summary {
             place: place.clone(),
-            faults: entries
-                .map(|entry| (entry.fault.kind().into(), 0))
-                .collect(),
-            not_reached: playbooks().map(|playbook| playbook.name.clone()).collect(),
             ..Summary::default()
         };
-        for gap in &dropped {
+        for gap in &search.dropped {
             summary.add_gap(gap);
         }
-        let kinds = grammar
-            .iter()
-            .filter(|_| stages.contains(&Stage::Basics) || stages.contains(&Stage::Episodes))
-            .flat_map(Grammar::fault_kinds);
-        summary
-            .faults
-            .extend(kinds.map(|kind| (kind.to_owned(), 0)));
-        let tracks = plans.into_iter().map(|plan| Track {
-            id: format!("{} {}", plan.digest(), options.seed),
-            plan,
-            corpus: Corpus::default(),
-            begun: 0,
-        });
+
+        let mut playbooks = Vec::new();
+        for plan in &search.plans {
+            let playbook = &plan.loaded.playbook;
+            let kinds = playbook.faults.iter().map(|entry| entry.fault.kind());
+            summary
+                .faults
+                .extend(kinds.map(|kind| (kind.to_owned(), 0)));
+            summary.not_reached.push(playbook.name.clone());
+            playbooks.push(HuntedPlaybook {
+                id: format!("{} {}", plan.digest(), options.seed),
+                plan: plan.clone(),
+                behaviours: HashSet::new(),
+            });
+        }
+
+        let calls = CallCoverage::default();
         let mut hunter = Hunter {
-            tracks: tracks.collect(),
+            situations: search.situations(),
+            stages: search.into_stages(&options, &calls),
             options,
             place,
-            grammar,
-            harness_failures: 0,
-            found_in: None,
-            stages,
-            sweeps,
-            swept: BTreeMap::new(),
+            playbooks,
+            calls,
             view: StoreView::default(),
             passes_begun: BTreeMap::new(),
-            scenes,
-            scene_runs: BTreeMap::new(),
             announcement: None,
-            basics: (BTreeSet::new(), BTreeSet::new()),
+            harness_failures: 0,
             summary,
+            found_in: None,
         };
-        hunter.basics.0 = hunter.own_basics().collect();
+        let kinds = hunter.overview().fault_kinds.into_iter();
+        hunter.summary.faults.extend(kinds.map(|kind| (kind, 0)));
         hunter
     }
 
-    /// The numbers of this shard's runs with single faults.
-    fn own_basics(&self) -> impl Iterator<Item = usize> {
-        let grammar = self
-            .grammar
-            .as_ref()
-            .filter(|_| self.stages.contains(&Stage::Basics));
-        let (shard, shards) = self.options.shard;
-        (shard - 1..grammar.map_or(0, Grammar::basics)).step_by(shards)
-    }
-
-    /// Reads the earlier runs of this hunt from the store, as far as they have tested the current build.
-    pub fn resume(&mut self, progress: &Progress) -> anyhow::Result<()> {
-        let (build, mut changes) = (
-            Build::of(&self.tracks[0].plan, &self.place, &mut [].into())?,
-            Vec::new(),
-        );
-        for (_, folder) in sweeps::all_runs(&self.place.store)? {
-            if let Ok(swept) = folder.read_json::<Swept>(Swept::FILE)
-                && swept.hunt == self.tracks[0].id
-                && swept.variant < self.sweeps.len()
-                && build.change_since(folder.path()).is_none()
-            {
-                self.add_sweep(&folder, swept);
-            }
-            if let Ok(record) = folder.read_json::<Record>(FILE)
-                && let Some(track) = self.tracks.iter().position(|it| it.id == record.hunt)
-            {
-                if let Some(change) = build.change_since(folder.path()) {
-                    changes.push(change);
-                    continue;
-                }
-                self.add(track, &folder, record);
-                self.tracks[track].begun += 1;
-            }
-        }
-        if let Some(change) = changes.last() {
-            let runs = ordeal_review::report::many(changes.len(), "earlier run");
-            progress.log(&format!(
-                "leaving out {runs}: {change} has changed; `ordeal findings` has their findings"
-            ));
-        }
-        // After the strikes, whose misses these include.
-        for swept in self.swept.values() {
-            self.scenes.calls.merge(&swept.cells);
-        }
-        self.sum_up()
-    }
-
-    fn add_sweep(&mut self, recorded: &RunFolder, swept: Swept) {
-        let path = sweeps::path_in(&self.place.store, recorded);
-        let name = path.split('/').next().unwrap_or_default();
-        self.view.sweeps.insert(name.to_owned());
-        self.swept.insert(name.to_owned(), swept);
-    }
-
     pub fn plans(&self) -> impl Iterator<Item = &Plan> {
-        self.tracks.iter().map(|track| &track.plan)
+        self.playbooks.iter().map(|playbook| &playbook.plan)
     }
 
-    /// Returns the number of new behaviours.
-    fn add(&mut self, track: usize, folder: &RunFolder, record: Record) -> usize {
-        // The view of the store reports a file that cannot be read.
-        let results = folder.results().unwrap_or_default();
-        let run = sweeps::path_in(&self.place.store, folder);
-        self.view.searched.insert(run.clone(), record.shrunk);
-        let has_met_goal = match &self.options.goal {
-            Goal::All | Goal::First => false,
-            Goal::Symptom(symptom, kinds) => results.as_ref().is_some_and(|results| {
-                let struck = || results.faults.iter().filter(|it| it.is_effective());
-                results.has_symptom(symptom)
-                    && kinds.iter().all(|kind| struck().any(|it| it.kind == *kind))
-            }),
+    fn overview(&self) -> Overview {
+        let mut overview = Overview::default();
+        for stage in &self.stages {
+            stage.describe(&self.summary.reach, &mut overview);
+        }
+        overview
+    }
+
+    /// The next work of a stage, adapted to what the hunt has found.
+    fn next_work(&mut self, stage: usize) -> Result<Option<Work>> {
+        let mut work = self.stages[stage].next(&self.summary.reach)?;
+        let failing = self.summary.failing_workloads();
+        let gaps = match &mut work {
+            None => Vec::new(),
+            Some(Work::Sweep(task)) => {
+                adaptation::leave_out_workloads(&mut task.plan, &failing, &[])?
+            }
+            Some(Work::Run(trial)) => {
+                let spare = &self.playbooks[trial.playbook()]
+                    .plan
+                    .loaded
+                    .playbook
+                    .workloads;
+                let gaps = adaptation::leave_out_workloads(&mut trial.plan, &failing, spare)?;
+                if let Origin::Generated(_) = trial.origin {
+                    adaptation::demand_availability(&mut trial.plan)?;
+                }
+                gaps
+            }
         };
-        for account in &record.scenes {
-            account.note_run(&sweeps::name_of(&run), &mut self.scene_runs);
-        }
-        if has_met_goal {
-            self.found_in.get_or_insert(run);
-        }
-        self.summary.reach.add(record.reached);
-        self.basics.0.retain(|it| Some(*it) != record.basic);
-        self.basics.1.extend(record.basic);
-        for account in record.scenes {
-            self.scenes.add(account);
-        }
-        let new = self.tracks[track].corpus.add(record.attempt);
-        let name = &self.tracks[track].plan.loaded.playbook.name;
-        self.summary.not_reached.retain(|it| it != name);
-        for turn in results
-            .iter()
-            .flat_map(|it| &it.faults)
-            .filter(|it| it.is_effective())
-        {
-            *self.summary.faults.entry(turn.kind.clone()).or_default() += 1;
-        }
-        for gap in results.iter().flat_map(|it| &it.gaps) {
+        for gap in &gaps {
             self.summary.add_gap(gap);
         }
-        self.summary.runs += 1;
-        self.summary.behaviours += new;
-        let undecided = self
-            .summary
-            .undecided
-            .saturating_sub(record.is_repetition.into());
-        self.summary.undecided = undecided + usize::from(!record.is_decided);
-        new
-    }
-
-    /// Records an invalid run of a sweep, unless an earlier command has.
-    fn adopt(&mut self, run: &RunFolder, pool: &Pool) -> anyhow::Result<()> {
-        if self
-            .view
-            .searched
-            .contains_key(&sweeps::path_in(&self.place.store, run))
-        {
-            return Ok(());
-        }
-        let failures = Failure::all(&run.read_json("results.json")?);
-        let outcome = failures
-            .first()
-            .map(ToString::to_string)
-            .unwrap_or_default();
-        let attempt = Attempt {
-            failures,
-            ..Attempt::default()
-        };
-        self.store(
-            0,
-            run,
-            Record {
-                attempt,
-                is_decided: true,
-                ..Record::default()
-            },
-            &outcome,
-            pool,
-        )
-    }
-
-    fn store(
-        &mut self,
-        track: usize,
-        run: &RunFolder,
-        mut record: Record,
-        outcome: &str,
-        pool: &Pool,
-    ) -> anyhow::Result<()> {
-        record.hunt.clone_from(&self.tracks[track].id);
-        run.write_json(FILE, &record)?;
-        run.hand_over();
-        let new = self.add(track, run, record);
-        let (number, name) = (self.summary.runs, run.name());
-        self.sum_up()?;
-        self.publish(true)?;
-        let gain = match &self.summary.pass {
-            Some(pass) => format!("pass {} is {}% done", pass.name as u8 + 1, pass.percent),
-            None => format!("new behaviours: {new}"),
-        };
-        pool.progress
-            .log(&format!("{number:>4} {name}: {outcome}; {gain}"));
-        if self.found_in.is_some() {
-            pool.close();
-        }
-        Ok(())
-    }
-
-    /// Records a run. Fails if the harness keeps failing.
-    fn conclude(
-        &mut self,
-        draw: &Draw,
-        ran: &FinishedRun,
-        took: Duration,
-        pool: &Pool,
-    ) -> anyhow::Result<()> {
-        let Draw {
-            track,
-            schedule,
-            plan,
-            outline,
-            part,
-        } = draw;
-        let results = ran.report.results();
-        let failures = Failure::all(results);
-        if results.interrupted.is_some()
-            && failures.is_empty()
-            && !pool.is_open_to(ordeal_launch::trials::Source::Shrink)
-        {
-            self.summary
-                .cut_short
-                .extend((!pool.is_closed()).then(|| ran.folder.name()));
-            return Ok(());
-        }
-        let doubt = doubt(results);
-        let is_decided = doubt.is_none() || !failures.is_empty();
-        let outcome = match (failures.first(), doubt) {
-            (Some(failure), _) => failure.to_string(),
-            (None, Some(doubt)) => format!("undecided: {doubt}"),
-            // Episodes wait for situations that may not occur.
-            (None, None) => match results.missed_goals().find(|_| self.grammar.is_none()) {
-                Some(goal) => format!("unknown: not met: {}", goal.name),
-                None => "no violation".into(),
-            },
-        };
-        let (behaviours, lines) = behaviours::of(results, &ran.folder.file("logs"));
-        let reached = self.grammar.as_ref().map(|grammar| {
-            Reached::of(
-                &plan.loaded.playbook,
-                ran,
-                &grammar.situations,
-                outline,
-                &lines,
-                took,
-            )
-        });
-        let mut record = Record {
-            attempt: Attempt {
-                schedule: schedule.clone(),
-                behaviours,
-                failures,
-            },
-            is_decided,
-            reached: reached.unwrap_or_default(),
-            ..Record::default()
-        };
-        match part {
-            Part::Basic(number) => {
-                record.basic = results
-                    .faults
-                    .iter()
-                    .all(|it| !it.is_left_out)
-                    .then_some(*number);
-            }
-            Part::Scene(task) => {
-                record.scenes =
-                    self.scenes
-                        .account(task, plan, ran, took, self.place.kind() == Kind::Lab);
-            }
-            Part::Repetition => record.is_repetition = true,
-            Part::Episode => {}
-        }
-        self.store(*track, &ran.folder, record, &outcome, pool)?;
-        if let Some(error) = results.harness.errors.first().filter(|_| !is_decided) {
-            self.harness_failures += 1;
-            if self.harness_failures == HARNESS_FAILURES_MAX {
-                bail!("the harness failed in {HARNESS_FAILURES_MAX} runs in a row: {error}");
-            }
-        } else {
-            self.harness_failures = 0;
-        }
-        Ok(())
+        Ok(work)
     }
 }

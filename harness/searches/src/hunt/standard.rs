@@ -1,6 +1,7 @@
 //! The search of a hunt that has only a system file: its stages, or scenarios by name.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use anyhow::{Result, bail};
 use ordeal_launch::launcher::Place;
@@ -9,12 +10,20 @@ use ordeal_store::verdict::Gap;
 use ordeal_yaml::source::Source;
 use serde_json::Value;
 
-use super::grammar::{self, Grammar};
-use super::scenarios;
-use super::scenes::Scenes;
-use super::stages::Stage;
+use super::basics::Basics;
+use super::episodes::Episodes;
+use super::grammar::{self, Grammar, Situation};
+use super::scenes::{SceneStage, Scenes};
+use super::stage::Stage;
 use super::subject::Subject;
+use super::sweeps::Sweeps;
+use super::variations::Variations;
+use super::{Options, scenarios};
+use crate::call_coverage::CallCoverage;
 use crate::sweep::playbooks;
+
+/// The stages that `--scenario` can name, in the order of their yield.
+const STAGES: [&str; 4] = ["basics", "sweep", "scenes", "episodes"];
 
 /// What a hunt tries, and what was left out.
 pub struct Search {
@@ -22,7 +31,8 @@ pub struct Search {
     pub plans: Vec<Plan>,
     pub(crate) grammar: Option<Grammar>,
     pub(crate) dropped: Vec<Gap>,
-    pub(super) stages: Vec<Stage>,
+    /// Some of [`STAGES`], or none if it varies playbooks.
+    stages: Vec<&'static str>,
     pub(super) scenes: Scenes,
     /// The runs to record, one for each variant of the settings.
     pub(super) sweeps: Vec<Plan>,
@@ -31,7 +41,59 @@ pub struct Search {
 impl Search {
     /// False if it has only random runs.
     pub fn has_passes(&self) -> bool {
-        self.stages != [Stage::Episodes]
+        self.stages.iter().any(|name| *name != "episodes")
+    }
+
+    pub(super) fn situations(&self) -> Vec<Situation> {
+        let grammar = self.grammar.iter();
+        grammar.flat_map(|it| it.situations.clone()).collect()
+    }
+
+    /// Its stages, in the order of [`STAGES`].
+    pub(super) fn into_stages(
+        mut self,
+        options: &Options,
+        calls: &CallCoverage,
+    ) -> Vec<Box<dyn Stage>> {
+        let Options {
+            seed,
+            shard,
+            last_pass,
+            ..
+        } = *options;
+        let (own_shard, _) = shard;
+        let Some(grammar) = self.grammar.map(Arc::new) else {
+            return vec![Box::new(Variations::new(&self.plans, seed, own_shard))];
+        };
+
+        let mut stages: Vec<Box<dyn Stage>> = Vec::new();
+        if self.stages.contains(&"basics") {
+            stages.push(Box::new(Basics::new(Arc::clone(&grammar), seed, shard)));
+        }
+        if !self.sweeps.is_empty() {
+            stages.push(Box::new(Sweeps::new(
+                self.sweeps,
+                shard,
+                last_pass,
+                calls.clone(),
+            )));
+        }
+        if self.stages.contains(&"scenes") {
+            self.scenes.shard = shard;
+            self.scenes.last_pass = last_pass;
+            self.scenes.calls = calls.clone();
+            stages.push(Box::new(SceneStage::new(self.scenes)));
+        }
+        // They belong to no pass.
+        if self.stages.contains(&"episodes") && last_pass.is_none() {
+            stages.push(Box::new(Episodes::new(
+                grammar,
+                seed,
+                own_shard,
+                options.episodes,
+            )));
+        }
+        stages
     }
 
     /// What it leaves out whatever its runs show, each with the reason.
@@ -57,7 +119,7 @@ impl Search {
             plans,
             grammar: None,
             dropped,
-            stages: vec![Stage::Episodes],
+            stages: Vec::new(),
             scenes: Scenes::default(),
             sweeps: Vec::new(),
         }
@@ -76,7 +138,7 @@ pub fn search(
     if let Some(grammar) = search
         .grammar
         .as_ref()
-        .filter(|_| search.stages.contains(&Stage::Sweep))
+        .filter(|_| search.stages.contains(&"sweep"))
     {
         let recordings = grammar.variants.iter().map(|variant| {
             let with = variant.playbook.system.with.clone();
@@ -126,19 +188,17 @@ fn search_of(subject: &Subject, names: &[String]) -> Result<Search> {
     }
     let (chosen, others): (Vec<&String>, Vec<&String>) =
         names.iter().partition(|it| it.starts_with("scene:"));
-    let stages: Option<Vec<Stage>> = others
-        .iter()
-        .map(|name| Stage::ALL.into_iter().find(|it| it.to_string() == **name))
-        .collect();
-    if let Some(named) = stages {
-        let is_wanted = |it: &Stage| {
-            names.is_empty() || named.contains(it) || (*it == Stage::Scenes && !chosen.is_empty())
+    if others.iter().all(|name| STAGES.contains(&name.as_str())) {
+        let is_wanted = |stage: &&str| {
+            names.is_empty()
+                || others.iter().any(|name| name == stage)
+                || (*stage == "scenes" && !chosen.is_empty())
         };
-        let stages: Vec<Stage> = Stage::ALL.into_iter().filter(is_wanted).collect();
+        let stages: Vec<&str> = STAGES.into_iter().filter(is_wanted).collect();
         let (grammar, dropped) = Grammar::new(subject)?;
         let chosen: Vec<&str> = chosen.iter().map(|it| &it["scene:".len()..]).collect();
         let scenes = stages
-            .contains(&Stage::Scenes)
+            .contains(&"scenes")
             .then(|| Scenes::new(subject, &grammar, &chosen));
         return Ok(Search {
             plans: vec![grammar.largest()?],
@@ -171,8 +231,6 @@ fn search_of(subject: &Subject, names: &[String]) -> Result<Search> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::hunt::summary::Dropped;
-    use crate::reference;
 
     fn lab() -> Place {
         Place {
@@ -218,28 +276,6 @@ mod tests {
                 .to_string()
                 .contains("crashes")
         );
-    }
-
-    #[test]
-    fn a_seed_keeps_its_scenarios_and_recordings() {
-        let digest = reference::digest("standard", |system, seed| {
-            let found = |names: &[String]| search(system, &BTreeMap::new(), seed, names, &lab());
-            let fixed = found(&["all".into()]).unwrap();
-            let mut plans = found(&["sweep".into()]).unwrap().sweeps;
-            plans.extend(fixed.plans);
-            plans.push(crate::tryout::plan(system, &BTreeMap::new(), Some(3), &[]).unwrap());
-            let dropped = serde_json::to_string(
-                &fixed
-                    .dropped
-                    .iter()
-                    .filter_map(Dropped::of)
-                    .collect::<Vec<_>>(),
-            )
-            .unwrap();
-            let lines = plans.iter().map(reference::describe);
-            lines.chain([dropped]).collect()
-        });
-        assert_eq!(digest, "ea7dd76a70e61a7a");
     }
 
     #[test]

@@ -9,12 +9,8 @@ use ordeal_store::hunts;
 use serde_json::json;
 
 use super::passes::{self, Effort, Pass, PassProgress};
-use super::stages::{Row, Stage};
-use super::{Goal, Hunter, scenes};
+use super::{Goal, Hunter, PassStart, scenes};
 use crate::page;
-
-/// Stands for the work of a sweep until that is known.
-const SWEEP: usize = 4 * passes::RUN;
 
 impl Hunter {
     pub(super) fn sum_up(&mut self) -> Result<()> {
@@ -28,19 +24,13 @@ impl Hunter {
                 .find(|it| !it.known && !it.failure.is_undecided());
             self.found_in = first.map(|it| it.runs[0].clone());
         }
-        self.summary.stages = self.rows();
-        self.summary.has_swept = self.swept.values().any(|it| it.classes.0 > 0);
-        self.summary.unconfirmed = self
-            .swept
-            .values()
-            .flat_map(|it| it.unconfirmed.clone())
-            .collect();
-        self.summary.suggestions = self.scenes.suggestions();
-        let of_logs = self
-            .grammar
-            .as_ref()
-            .and_then(|it| self.summary.reach.suggestion(&it.situations));
-        self.summary.suggestions.extend(of_logs);
+
+        let overview = self.overview();
+        self.summary.stages = overview.rows;
+        self.summary.has_swept = overview.has_swept;
+        self.summary.unconfirmed = overview.unconfirmed;
+        self.summary.suggestions = overview.suggestions;
+
         let has_passes = Pass::ALL
             .iter()
             .any(|it| self.effort(*it) != Effort::default());
@@ -57,12 +47,13 @@ impl Hunter {
             .find(|it| *it == last || self.effort(*it).left > 0)
             .unwrap_or(last);
         let effort = self.effort(pass);
-        let (at, done) = *self
-            .passes_begun
-            .entry(pass)
-            .or_insert((Instant::now(), effort.done));
-        let mut progress = PassProgress::new(pass, effort, Some((at.elapsed(), done)));
-        for (_, cell) in self.scenes.calls.own() {
+        let now = PassStart {
+            at: Instant::now(),
+            done: effort.done,
+        };
+        let start = *self.passes_begun.entry(pass).or_insert(now);
+        let mut progress = PassProgress::new(pass, effort, Some((start.at.elapsed(), start.done)));
+        for (_, cell) in self.calls.own() {
             progress.cells_covered += usize::from(cell.is_covered);
             progress.cells_missed += usize::from(cell.is_settled() && !cell.is_covered);
         }
@@ -70,71 +61,18 @@ impl Hunter {
     }
 
     /// Only counts the work of this shard.
-    pub(super) fn effort(&self, pass: Pass) -> Effort {
-        let of_sweep = |variant| {
-            let own = self.swept.values().filter(|it| it.variant == variant);
-            // A merged store has the sweeps of all shards.
-            let done: Vec<_> = own
-                .filter(|it| it.passes > pass as usize)
-                .map(|it| it.shard)
-                .collect();
-            let is_whole =
-                |it: &(usize, usize)| (1..=it.1).all(|number| done.contains(&(number, it.1)));
-            Effort::of(
-                SWEEP,
-                done.contains(&self.options.shard) || done.iter().any(is_whole),
-            )
-        };
-        let mut all = vec![self.scenes.effort(pass)];
-        match pass {
-            Pass::First => {
-                all.extend(
-                    self.own_basics()
-                        .map(|it| Effort::of(passes::RUN, self.basics.1.contains(&it))),
-                );
-                all.extend((0..self.sweeps.len()).take(1).map(of_sweep));
-                all.extend(self.scenes.calls.own().into_iter().map(|(_, it)| {
-                    Effort::of(
-                        if it.is_cheap {
-                            passes::REBUILT_STATE
-                        } else {
-                            passes::STRIKE
-                        },
-                        it.is_settled(),
-                    )
-                }));
-            }
-            Pass::Second => all.extend((0..self.sweeps.len()).map(of_sweep)),
-            Pass::Third => {}
-        }
-        all.into_iter().sum()
-    }
-
-    fn rows(&self) -> Vec<Row> {
-        let grammar = self
-            .grammar
-            .iter()
-            .filter(|_| self.stages.contains(&Stage::Basics));
-        let basics = grammar.map(|grammar| Row {
-            name: "each fault alone".into(),
-            unit: "runs",
-            made: self.basics.1.len(),
-            possible: grammar.basics(),
-            ..Row::default()
+    fn effort(&self, pass: Pass) -> Effort {
+        let of_stages = self.stages.iter().map(|stage| stage.effort(pass));
+        let cells = self.calls.own().into_iter().filter(|_| pass == Pass::First);
+        let of_cells = cells.map(|(_, cell)| {
+            let cost = if cell.is_cheap {
+                passes::REBUILT_STATE
+            } else {
+                passes::STRIKE
+            };
+            Effort::of(cost, cell.is_settled())
         });
-        let all = self.sweeps.len();
-        let unswept = (0..all)
-            .filter(|at| self.swept.values().all(|it| it.variant != *at))
-            .count();
-        let sweep = (all > 0).then(|| Row {
-            name: "sweep".into(),
-            unit: "classes",
-            made: self.swept.values().map(|it| it.classes.0).sum(),
-            possible: self.swept.values().map(|it| it.classes.1).sum(),
-            note: (unswept > 0).then(|| format!("{unswept} of {all} settings not swept yet")),
-            ..Row::default()
-        });
-        basics.chain(sweep).chain(self.scenes.rows()).collect()
+        of_stages.chain(of_cells).sum()
     }
 
     /// Writes the page, and its values for `ordeal serve`. Its name is the same for all parts of a hunt.
@@ -143,25 +81,26 @@ impl Hunter {
             return Ok(());
         }
         let store = &self.place.store;
-        let name = format!("hunt-{:.8}.html", sha256(self.tracks[0].id.as_bytes()));
+        let name = format!("hunt-{:.8}.html", sha256(self.playbooks[0].id.as_bytes()));
         let file = store.join(&name);
         if is_running && self.announcement.is_none() {
             self.announcement = Some(hunts::announce(&file)?);
         }
 
         let summary = &self.summary;
+        let overview = self.overview();
         let known_by_pattern = summary.findings.iter().filter(|it| it.is_known_by_pattern);
         let values = json!({
             "hunt": summary,
-            "system": self.tracks[0].plan.system.definition.name,
+            "system": self.playbooks[0].plan.system.definition.name,
             "is_conclusive": summary.is_conclusive(),
             "caveat": summary.caveat(),
             "known_by_pattern": known_by_pattern.map(|it| &it.id).collect::<Vec<_>>(),
             "progress": summary.pass.as_ref().map(ToString::to_string),
             "gaps": summary.troubles().collect::<Vec<_>>(),
             "strikes": scenes::KINDS,
-            "grid": self.scenes.grid(),
-            "scene_runs": self.scene_runs,
+            "grid": overview.grid,
+            "scene_runs": overview.scene_runs,
             "runs": self.view.names(),
             "is_running": is_running,
         });

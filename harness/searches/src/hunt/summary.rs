@@ -17,7 +17,7 @@ use serde::Serialize;
 use super::findings::{HuntFinding, RunCounts, StoreView};
 use super::passes::PassProgress;
 use super::reach::Reach;
-use super::stages::Row;
+use super::stage::Row;
 use crate::shrink::Shrunk;
 
 /// The most faults of a smallest plan that the text lists, and the most bytes for each.
@@ -239,6 +239,9 @@ impl Summary {
         for it in self.findings.iter().filter(|it| it.symptom_of == Some(at)) {
             writeln!(f, "  with it:    {} {}", it.id, it.headline)?;
         }
+        for other in self.findings.iter().filter(|it| it.is_alike(finding)) {
+            writeln!(f, "  likewise:   {} {}", other.id, other.headline)?;
+        }
         for anomaly in &finding.uncovered {
             writeln!(f, "  with it:    {anomaly}, which --known does not match")?;
         }
@@ -300,8 +303,14 @@ fn write_smallest(f: &mut fmt::Formatter<'_>, smallest: &Shrunk) -> fmt::Result 
 
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for at in (0..self.findings.len()).filter(|at| self.findings[*at].symptom_of.is_none()) {
-            self.write_finding(f, at)?;
+        for (at, finding) in self.findings.iter().enumerate() {
+            let has_heading = |head: &&HuntFinding| head.symptom_of.is_none();
+            let mut heads = self.findings.iter().filter(has_heading);
+            let has_symptoms = self.findings.iter().any(|it| it.symptom_of == Some(at));
+            let is_listed = !has_symptoms && heads.any(|head| finding.is_alike(head));
+            if finding.symptom_of.is_none() && !is_listed {
+                self.write_finding(f, at)?;
+            }
         }
         let pass = self.pass.as_ref().map(|it| format!(" {it}"));
         writeln!(f, "{}{}", self.headline(), pass.unwrap_or_default())?;

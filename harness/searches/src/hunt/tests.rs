@@ -1,7 +1,11 @@
 //! The summary of a hunt, from stored runs.
 
+use std::collections::BTreeSet;
+
 use ordeal_checker::Verdict;
+use ordeal_store::RunFolder;
 use ordeal_store::exit::Exit;
+use ordeal_store::verdict::failure::Failure;
 use ordeal_store::verdict::{Incident, Property};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -291,8 +295,11 @@ fn a_workload_that_fails_without_faults_is_told_first_and_left_out_unless_that_i
         assert_eq!(hunter.summary.findings[0].failure.property(), "register");
         assert_says(&hunter.summary, &["check the client first"]);
         let mut kinds = BTreeSet::new();
-        for stage in [Stage::Basics, Stage::Scenes, Stage::Episodes] {
-            let plan = hunter.draw(stage).unwrap().unwrap().plan;
+        for (stage, name) in stages.iter().enumerate() {
+            let Some(Work::Run(trial)) = hunter.next_work(stage).unwrap() else {
+                panic!("{name} has no run");
+            };
+            let plan = trial.plan;
             assert!(plan.has_writers());
             let stored = ordeal_playbook::parse(plan.loaded.source).unwrap();
             kinds.extend(stored.playbook.workloads.iter().map(|it| it.kind.name()));
@@ -311,17 +318,13 @@ fn a_workload_that_fails_without_faults_is_told_first_and_left_out_unless_that_i
 #[test]
 fn a_plan_with_only_a_failing_workload_gets_another_or_keeps_it() {
     let plan = Plan::read("standard".as_ref(), &[].into(), Some(1)).unwrap();
-    let search = Search::of_playbooks(vec![plan.clone()], Vec::new());
-    let mut hunter = Hunter::new(Place::default(), search, Options::default());
-    hunter.summary = Hunted::new(&["register"]).summary(&[]);
+    let failing = Hunted::new(&["register"]).summary(&[]).failing_workloads();
     let loads: Vec<_> =
         ordeal_yaml::parse("[{kind: register}, {kind: watch}, {kind: set}]").unwrap();
     for (spare, expected) in [(&loads[..], "set"), (&loads[..2], "register")] {
         let mut plan = plan.clone();
         plan.loaded.playbook.workloads = loads[..1].to_vec();
-        hunter
-            .leave_out_failing_workloads(&mut plan, spare)
-            .unwrap();
+        adaptation::leave_out_workloads(&mut plan, &failing, spare).unwrap();
         let kinds = plan
             .loaded
             .playbook

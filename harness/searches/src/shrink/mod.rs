@@ -3,7 +3,9 @@
 //! Each round has some [`candidates`], the smallest first. They run side by side, and the first that fails is kept.
 
 mod candidates;
+mod removal;
 
+use std::ops::Range;
 use std::time::Instant;
 
 use anyhow::Result;
@@ -18,7 +20,9 @@ use ordeal_store::verdict::failure::Failure;
 use ordeal_store::verdict::{FaultRecord, Results};
 use serde::{Deserialize, Serialize};
 
+use crate::repetitions::{Enough, repeat};
 use candidates::{Candidate, Failing};
+use removal::{Shrinkable, remove_faults};
 
 /// The limits of a search.
 #[derive(Debug, Clone, Copy)]
@@ -115,7 +119,7 @@ pub fn shrink(
     search.narrow(Vec::from_iter(search.smallest.on_failed_nodes()))?;
     search.shorten()?;
     let shortened = search.smallest.clone();
-    search.remove_faults()?;
+    remove_faults(&mut search)?;
     search.narrow(search.smallest.lighter())?;
     let unhalved = search.smallest.clone();
     search.narrow(Vec::from_iter(search.smallest.without_triggers()))?;
@@ -153,25 +157,32 @@ pub fn shrink(
         shrunk,
     };
     folder.write_json(RecipeRecord::FILE, &record)?;
-    folder.write_yaml(RECIPE.as_ref(), &recipe(&search.smallest))?;
+    folder.write_yaml(RECIPE.as_ref(), &recipe(&search.smallest)?)?;
     folder.hand_over();
     Ok(record.shrunk)
 }
 
 /// It names the user's system file and not the run's copy, so that it tests the next build.
-fn recipe(Failing { plan, failure, .. }: &Failing) -> String {
+fn recipe(
+    Failing {
+        plan,
+        failure,
+        folder,
+        ..
+    }: &Failing,
+) -> Result<String> {
     let (mut playbook, file) = (plan.loaded.playbook.clone(), &plan.system.source.file);
     playbook.system.name = if ordeal_system::shipped::contains(file) {
         plan.system.definition.name.clone()
     } else {
-        file.display().to_string()
+        ordeal_system::portable_name(&std::path::absolute(file)?, &folder.path().canonicalize()?)
     };
     (playbook.name, playbook.seed) = ("recipe".into(), Some(plan.seed));
     // A `${` would be taken for a parameter.
     playbook.about = failure.to_string().replace('$', "");
     let timed = playbook.faults.iter().filter(|it| it.when.from.is_none());
     playbook.faults_at_once = playbook.faults_at_once.min(timed.count()).max(1);
-    short_form::write(&playbook)
+    Ok(short_form::write(&playbook))
 }
 
 struct Search<'a> {
@@ -181,6 +192,22 @@ struct Search<'a> {
     smallest: Failing,
     purpose: String,
     is_unfinished: bool,
+}
+
+impl Shrinkable for Search<'_> {
+    fn faults(&self) -> usize {
+        self.smallest.plan.loaded.playbook.faults.len()
+    }
+
+    fn remove_any(&mut self, gaps: &[Range<usize>]) -> Result<Option<usize>> {
+        // Some gaps leave no valid playbook.
+        let possible = gaps.iter().enumerate().filter_map(|(index, gap)| {
+            let candidate = self.smallest.without(gap.clone())?;
+            Some((index, candidate))
+        });
+        let (indexes, candidates): (Vec<usize>, Vec<Candidate>) = possible.unzip();
+        Ok(self.narrow(candidates)?.map(|kept| indexes[kept]))
+    }
 }
 
 impl Search<'_> {
@@ -221,34 +248,6 @@ impl Search<'_> {
         let (best, rate) = most_reliable(first, others.filter_map(Result::transpose))?;
         self.smallest = best;
         Ok(rate)
-    }
-
-    /// Removes faults: all at once, then half of them, and so on down to single ones.
-    fn remove_faults(&mut self) -> Result<()> {
-        let mut chunk = usize::MAX;
-        let mut end = usize::MAX;
-        loop {
-            let count = self.smallest.plan.loaded.playbook.faults.len();
-            let chunks = std::iter::successors(Some(chunk.min(count)), |it| Some(it / 2))
-                .take_while(|it| *it > 0);
-            let mut gaps = Vec::new();
-            for size in chunks {
-                let ends = (1..=if size == chunk { end.min(count) } else { count })
-                    .rev()
-                    .step_by(size);
-                gaps.extend(ends.map(|end| (size, end.saturating_sub(size)..end)));
-            }
-            // A run without any fault is only tried in the first round.
-            gaps.retain(|(_, gap)| gap.len() < count || chunk == usize::MAX);
-            let tried = gaps
-                .into_iter()
-                .filter_map(|(size, gap)| Some(((size, gap.start), self.smallest.without(gap)?)));
-            let (places, candidates): (Vec<_>, Vec<_>) = tried.unzip();
-            let Some(kept) = self.narrow(candidates)? else {
-                return Ok(());
-            };
-            (chunk, end) = places[kept];
-        }
     }
 
     fn trial(&self, plan: &Plan) -> Plan {
@@ -323,15 +322,22 @@ impl Search<'_> {
                 many(times as usize, "time")
             ));
         }
-        let (mut failed, mut repeated) = (0, 0);
-        for ran in self.pool.repeat(&self.trial(plan), times)? {
+        let judge = |run: &FinishedRun| {
+            let results = run.report.results();
             // Of the runs that were cut off, those that have failed must not count alone.
-            if ran.report.results().interrupted.is_none() {
-                failed += u32::from(failure.is_in(ran.report.results()));
-                repeated += 1;
-            }
-        }
-        Ok((failed, repeated))
+            Ok(match results.interrupted {
+                Some(_) => Outcome::Interrupted,
+                None => Outcome::of(results, failure),
+            })
+        };
+        let counts = repeat(
+            self.pool,
+            times,
+            Enough::Never,
+            || Ok(self.trial(plan)),
+            judge,
+        )?;
+        Ok((counts.failed, counts.whole()))
     }
 }
 

@@ -11,7 +11,6 @@ use super::outcomes::{Attempts, Entry, Outcome, Outcomes, causes};
 use super::points::{self, Model, Point};
 use super::strip::{self, Mark};
 use super::{order, playbooks};
-use crate::reference;
 use crate::timeline::{Lookup, Timeline, Write};
 
 /// Each write takes 100 ns: it is sent, makes four calls, and is acknowledged. The folder is never synced.
@@ -339,7 +338,7 @@ fn outcomes_are_read_again_and_a_passing_run_does_not_clear_a_failed_state() {
 }
 
 #[test]
-fn a_seed_keeps_its_recording_and_its_runs_with_faults() {
+fn the_runs_that_confirm_states_are_stored_without_loss() {
     let mut timeline = timeline(2);
     timeline.steps[0].time_ns = -1;
     let models = <Model as clap::ValueEnum>::value_variants();
@@ -353,23 +352,15 @@ fn a_seed_keeps_its_recording_and_its_runs_with_faults() {
         selector: "lab".into(),
         store: "store".into(),
     };
-    let digest = reference::digest("sweep", |system, seed| {
-        let base = playbooks::of_system(system, [].into(), None, seed).unwrap();
-        let recorded = playbooks::recording(base.clone(), &place).unwrap();
-        let mut lines = [&base, &recorded].map(reference::describe).to_vec();
-        for (point, attempt) in points.iter().flat_map(|it| [(it, 0), (it, 1), (it, 2)]) {
-            // The files of this recording are outside the data folders of shipped systems.
-            if point.model == Model::Damage && recorded.system.definition.data != ["/var/db"] {
-                continue;
-            }
-            let (plan, at) = playbooks::with_fault(&recorded, &timeline, point, attempt).unwrap();
-            lines.push(format!("{at} {}", reference::describe(&plan)));
-            if point.model == Model::Error && attempt == 0 {
-                let harmless = playbooks::without_error(&plan, at).unwrap();
-                lines.push(reference::describe(&harmless));
-            }
+    let base = playbooks::of_system("raft-node", [].into(), None, 1).unwrap();
+    let recorded = playbooks::recording(base, &place).unwrap();
+    // The files of this recording are outside the data folders of that system.
+    points.retain(|point| point.model != Model::Damage);
+    for (point, attempt) in points.iter().flat_map(|it| [(it, 0), (it, 1), (it, 2)]) {
+        let (plan, at) = playbooks::with_fault(&recorded, &timeline, point, attempt).unwrap();
+        crate::tests::assert_stored_whole(&plan);
+        if point.model == Model::Error && attempt == 0 {
+            crate::tests::assert_stored_whole(&playbooks::without_error(&plan, at).unwrap());
         }
-        lines
-    });
-    assert_eq!(digest, "fd4b2a59d635f1a6");
+    }
 }

@@ -1,5 +1,4 @@
-//! The first runs of a hunt: one without faults, then each fault alone, on the leader and on a follower, then
-//! one in which the cluster grows, one with a single node, and some for each promised kind of damage.
+//! The first runs of a hunt. Between them, they have each fault and each other mechanism of the episodes once.
 
 use anyhow::Result;
 use ordeal_nemesis::{Fault, Target};
@@ -10,8 +9,9 @@ use ordeal_system::{Change, Join};
 use ordeal_yaml::units::{Count, Span};
 use rand::Rng;
 
+use super::acts::Act;
 use super::templates::{Role, Template};
-use super::{Grammar, node_names};
+use super::{Grammar, Guide, node_names};
 
 const NAME: &str = "hunt-basics";
 
@@ -23,6 +23,19 @@ const FAULTS_PER_RUN: usize = 3;
 /// Most flipped bits are harmless, so each kind of damage gets this many runs, with this many turns.
 const DAMAGE: (usize, u32) = (2, 4);
 
+/// How often a run has its act. Each time has other lengths and nodes.
+const ACTS_PER_RUN: usize = 3;
+
+enum Basic<'a> {
+    /// Some faults, one after the other, on the leader and on a follower. The first run has none.
+    Faults(usize),
+    /// An act in which clients or an administrator make a fault worse.
+    Traffic(Act),
+    Growth(&'a Plan),
+    SingleNode,
+    Damage(&'a Template),
+}
+
 impl Grammar {
     fn usual_size(&self) -> usize {
         self.variants[0].playbook.nodes
@@ -31,17 +44,84 @@ impl Grammar {
     /// The harshest first. Scenes have the changes of members.
     fn basic_templates(&self) -> Vec<&Template> {
         let mut templates: Vec<&Template> = self.sizes[&self.usual_size()].iter().collect();
-        templates.retain(|it| it.role != Role::Background && it.kind() != "membership");
+        templates.retain(|it| {
+            ![Role::Background, Role::Burst].contains(&it.role) && it.kind() != "membership"
+        });
         templates.sort_by_key(|it| (it.role == Role::Own, it.role == Role::Strain));
         templates
     }
 
+    fn all_basics(&self) -> Vec<Basic<'_>> {
+        let mut all: Vec<Basic> = (0..self.single_faults()).map(Basic::Faults).collect();
+
+        // Early, because few other runs have them.
+        let has = |role| {
+            self.sizes[&self.usual_size()]
+                .iter()
+                .any(|it| it.role == role)
+        };
+        let acts = [
+            (Act::Meddling, Role::Blind),
+            (Act::Interrupted, Role::Burst),
+        ];
+        for (act, needed) in acts {
+            if self.usual_size() > 2 && has(Role::Absence) && has(needed) {
+                all.insert(all.len().min(2), Basic::Traffic(act));
+            }
+        }
+
+        all.extend(self.growth.iter().map(Basic::Growth));
+        all.extend(self.crashes_alone().take(1).map(|_| Basic::SingleNode));
+        all.extend(self.damages().map(Basic::Damage));
+        all
+    }
+
     /// The number of these runs.
     pub(in super::super) fn basics(&self) -> usize {
-        self.single_faults()
-            + usize::from(self.growth.is_some())
-            + usize::from(self.crashes_alone().next().is_some())
-            + self.damages().count()
+        self.all_basics().len()
+    }
+
+    pub(in super::super) fn basic(
+        &self,
+        number: usize,
+        guide: &dyn Guide,
+        random: &mut impl Rng,
+    ) -> Result<Plan> {
+        match self.all_basics()[number] {
+            Basic::Faults(index) => self.with_single_faults(index, random),
+            Basic::Traffic(act) => self.with_traffic(act, guide, random),
+            Basic::Growth(plan) => Ok(plan.clone()),
+            Basic::SingleNode => self.alone(random),
+            Basic::Damage(template) => self.damaged(template, number, random),
+        }
+    }
+
+    /// It has no final restart, which would free a node that is only stuck in memory.
+    fn with_traffic(&self, act: Act, guide: &dyn Guide, random: &mut impl Rng) -> Result<Plan> {
+        let draft = self.variants[0].with_name(NAME);
+        let names = node_names(self.usual_size(), &self.hosts);
+        let usable = &self.sizes[&self.usual_size()];
+        // The first of each role is its plainest form: a kill, and a partition.
+        let first_of = |role| usable.iter().find(|template| template.role == role);
+
+        let mut acts = self.acts(&names, guide, random);
+        acts.templates = [Role::Crash, Role::Absence]
+            .into_iter()
+            .filter_map(first_of)
+            .collect();
+        acts.traffic = [Role::Burst, Role::Blind]
+            .into_iter()
+            .filter_map(first_of)
+            .collect();
+        for _ in 0..ACTS_PER_RUN {
+            acts.play(act);
+        }
+        let entries = acts.entries.into_iter().collect::<Result<_>>()?;
+        let workloads = draft.playbook.workloads[..1].to_vec();
+        Ok(draft
+            .with_workloads(workloads)
+            .with_faults(entries)
+            .plan()?)
     }
 
     fn crashes_alone(&self) -> impl Iterator<Item = &Template> {
@@ -141,18 +221,7 @@ impl Grammar {
         Ok(None)
     }
 
-    pub(in super::super) fn basic(&self, number: usize, random: &mut impl Rng) -> Result<Plan> {
-        if let Some(plan) = self
-            .growth
-            .clone()
-            .filter(|_| number == self.single_faults())
-        {
-            return Ok(plan);
-        } else if let Some(template) = self.damages().nth(self.basics() - 1 - number) {
-            return self.damaged(template, number, random);
-        } else if number >= self.single_faults() {
-            return self.alone(random);
-        }
+    fn with_single_faults(&self, number: usize, random: &mut impl Rng) -> Result<Plan> {
         let mut draft = self.variants[number % self.variants.len()].with_name(NAME);
         let (all, nodes, mut entries) = (self.basic_templates(), self.usual_size(), Vec::new());
         let templates = number

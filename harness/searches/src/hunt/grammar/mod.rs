@@ -308,6 +308,31 @@ impl Grammar {
         Ok((with_other_operations(&draft)?.unwrap_or(plan), outline))
     }
 
+    /// A writer of acts that has no faults to use yet.
+    fn acts<'a, R>(
+        &'a self,
+        names: &'a [String],
+        guide: &'a dyn Guide,
+        random: &'a mut R,
+    ) -> Acts<'a, R> {
+        Acts {
+            templates: Vec::new(),
+            traffic: Vec::new(),
+            background: None,
+            situations: &self.situations,
+            calls: &self.calls,
+            nodes: names.len(),
+            names,
+            has_leader: self.has_leader,
+            guide,
+            random,
+            unit: guide.recovery(names.len()).as_secs_f64(),
+            entries: Vec::new(),
+            used: Vec::new(),
+            aims: Vec::new(),
+        }
+    }
+
     /// The entries of some episodes, and of the end of the run.
     fn faults(
         &self,
@@ -321,22 +346,7 @@ impl Grammar {
         let with_role = |role| all().filter(|it| it.role == role).collect::<Vec<_>>();
         let [backgrounds, crashes, own] = [Role::Background, Role::Crash, Role::Own].map(with_role);
         let names = node_names(nodes, &self.hosts);
-        let mut acts = Acts {
-            templates: Vec::new(),
-            traffic: Vec::new(),
-            background: None,
-            situations: &self.situations,
-            calls: &self.calls,
-            nodes,
-            names: &names,
-            has_leader: self.has_leader,
-            guide,
-            random,
-            unit: guide.recovery(nodes).as_secs_f64(),
-            entries: Vec::new(),
-            used: Vec::new(),
-            aims: Vec::new(),
-        };
+        let mut acts = self.acts(&names, guide, random);
         let mut starts = vec![0];
         for episode in 1..=episodes {
             // The system's own faults may keep a node down for good.

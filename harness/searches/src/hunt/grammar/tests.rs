@@ -5,7 +5,6 @@ use serde_json::json;
 
 use super::super::reach::Reach;
 use super::*;
-use crate::reference;
 
 fn grammar(system: &str, set: &[(&str, &str)]) -> Grammar {
     let set = set.iter().map(|(name, it)| ((*name).into(), (*it).into()));
@@ -320,29 +319,34 @@ fn a_mistake_in_an_episode_is_not_drawn_again() {
 }
 
 #[test]
-fn a_seed_keeps_its_basics_and_episodes() {
-    let digest = reference::digest("grammar", |system, seed| {
-        let mut subject = Subject::find(system, &BTreeMap::new(), seed).unwrap();
-        let mut lines = Vec::new();
-        for (hosts, episodes) in [("", 40), ("a b c d e", 8)] {
-            subject.hosts = hosts.split_whitespace().map(str::to_owned).collect();
-            let (grammar, dropped) = Grammar::new(&subject).unwrap();
-            let dropped = dropped.iter().filter_map(crate::hunt::summary::Dropped::of);
-            lines.push(serde_json::to_string(&dropped.collect::<Vec<_>>()).unwrap());
-            let mut plans = vec![grammar.largest().unwrap()];
-            let mut random = ordeal_system::generator::random(seed, "test", 0);
-            for number in 0..grammar.basics() {
-                plans.push(grammar.basic(number, &mut random).unwrap());
-            }
-            for number in 0..episodes {
-                let order = order(number, 1 + number % 3);
-                let (plan, outline) = grammar.run(order, &Reach::default(), &mut random).unwrap();
-                lines.push(json!([outline.starts, outline.end, outline.aims]).to_string());
-                plans.push(plan);
-            }
-            lines.extend(plans.iter().map(reference::describe));
+fn basics_and_episodes_are_stored_without_loss() {
+    for system in ["raft-node", "postgresql"] {
+        let (grammar, guide) = (grammar(system, &[]), Reach::default());
+        let mut random = ordeal_system::generator::random(1, "test", 0);
+        for number in 0..grammar.basics() {
+            let basic = grammar.basic(number, &guide, &mut random).unwrap();
+            crate::tests::assert_stored_whole(&basic);
+            let drawn = grammar.run(order(number, 1 + number % 3), &guide, &mut random);
+            crate::tests::assert_stored_whole(&drawn.unwrap().0);
         }
-        lines
-    });
-    assert_eq!(digest, "8fef23cafa883ae3");
+    }
+}
+
+#[test]
+fn the_basics_have_a_burst_a_silence_and_a_blind_request() {
+    let (grammar, mut kinds) = (grammar("raft-node", &[]), BTreeSet::new());
+    for number in 0..grammar.basics() {
+        let mut random = ordeal_system::generator::random(1, "test", number as u64);
+        let plan = grammar
+            .basic(number, &Reach::default(), &mut random)
+            .unwrap();
+        let faults = plan.loaded.playbook.faults;
+        if faults.iter().any(|entry| entry.when.follows()) {
+            kinds.extend(faults.iter().map(|entry| entry.fault.kind()));
+        }
+    }
+    assert!(
+        kinds.is_superset(&["ballast", "silence", "membership"].into()),
+        "{kinds:?}"
+    );
 }

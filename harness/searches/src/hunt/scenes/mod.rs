@@ -6,6 +6,7 @@
 mod order;
 mod overview;
 mod playbooks;
+mod stage;
 mod staging;
 mod steps;
 mod strikes;
@@ -32,8 +33,8 @@ use super::subject::Subject;
 use crate::call_coverage::CallCoverage;
 use crate::timeline::Timeline;
 use playbooks::Playbooks;
-pub(super) use staging::Account;
-use staging::{ATTEMPTS_MAX, Rehearsal, Staging, Tried};
+pub(super) use stage::SceneStage;
+use staging::{ATTEMPTS_MAX, Account, Rehearsal, Staging, Tried};
 use steps::{Calls, Step};
 pub(super) use strikes::KINDS;
 use strikes::Strike;

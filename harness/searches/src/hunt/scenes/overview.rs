@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::Scenes;
 use super::staging::{Rehearsal, Staging};
 use super::strikes::KINDS;
-use crate::hunt::stages::Row;
+use crate::hunt::stage::Row;
 
 impl Scenes {
     /// The stagings of each scene.

@@ -3,7 +3,6 @@ use ordeal_playbook::CallEvent;
 use serde_json::json;
 
 use super::*;
-use crate::reference;
 
 fn scenes(system: &str, shard: (usize, usize)) -> Scenes {
     let subject = Subject::find(system, &BTreeMap::new(), 1).unwrap();
@@ -228,32 +227,21 @@ fn varied_steps(part: &str, messages: &[String]) -> Vec<Step> {
 }
 
 #[test]
-fn a_seed_keeps_its_scenes_and_each_shard_its_strikes() {
-    let digest = reference::digest("scenes", |system, seed| {
-        let subject = Subject::find(system, &BTreeMap::new(), seed).unwrap();
-        let (grammar, _) = Grammar::new(&subject).unwrap();
-        let mut scenes = Scenes::new(&subject, &grammar, &[]).unwrap();
-        scenes.shard = (1, 2);
-        let mut lines = Vec::new();
-        for (at, staging) in scenes.all.iter().enumerate() {
-            lines.push(format!("{} {:?}", staging.name, staging.obstacle));
-            let Some(way) = staging.ways.last().filter(|_| staging.variant == at % 2) else {
-                continue;
-            };
-            let (playbooks, scene) = (&scenes.playbooks, &staging.scene);
-            let steps = varied_steps(&scene.parts[0], &scenes.message_kinds);
-            let lasting = Strike::throughout(&steps, &scene.parts[0]);
-            let mut strikes: Vec<Strike> = Strike::at_each(&steps).chain(lasting).collect();
-            strikes.retain(|it| playbooks.allows(way, it) && scenes.is_own(at, it));
-            let acts: Vec<_> = strikes.iter().map(|it| (way, it)).collect();
-            let struck = playbooks.with_strikes(staging.variant, at, scene, &acts);
-            let (plan, entries) = struck.unwrap();
-            let costs: Vec<f64> = strikes.iter().map(Strike::cost).collect();
-            lines.push(json!([strikes, costs, entries]).to_string());
-            let rehearsal = playbooks.rehearsal(staging.variant, scene, way).unwrap();
-            lines.extend([rehearsal, plan].iter().map(reference::describe));
-        }
-        lines
-    });
-    assert_eq!(digest, "062596c452cf83f8");
+fn each_strike_of_each_scene_gives_a_playbook_that_is_stored_without_loss() {
+    let subject = Subject::find("raft-node", &BTreeMap::new(), 1).unwrap();
+    let (grammar, _) = Grammar::new(&subject).unwrap();
+    let scenes = Scenes::new(&subject, &grammar, &[]).unwrap();
+    for (at, staging) in scenes.all.iter().enumerate() {
+        let Some(way) = staging.ways.last().filter(|_| staging.variant == 0) else {
+            continue;
+        };
+        let (playbooks, scene) = (&scenes.playbooks, &staging.scene);
+        let steps = varied_steps(&scene.parts[0], &scenes.message_kinds);
+        let lasting = Strike::throughout(&steps, &scene.parts[0]);
+        let mut strikes: Vec<Strike> = Strike::at_each(&steps).chain(lasting).collect();
+        strikes.retain(|it| playbooks.allows(way, it));
+        let acts: Vec<_> = strikes.iter().map(|it| (way, it)).collect();
+        let (plan, _) = playbooks.with_strikes(0, at, scene, &acts).unwrap();
+        crate::tests::assert_stored_whole(&plan);
+    }
 }

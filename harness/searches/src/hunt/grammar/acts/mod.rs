@@ -36,6 +36,45 @@ const PARTS: (f64, f64) = (3.0, 1.0);
 
 const DOWN: [Role; 2] = [Role::Crash, Role::Absence];
 
+#[derive(Clone, Copy)]
+pub(super) enum Act {
+    Single,
+    Aimed,
+    Repeated,
+    Nested,
+    Lagging,
+    Storm,
+    Staggered,
+    Interrupted,
+    Meddling,
+}
+
+/// How often each act is drawn, in clusters of one node, of two, of three or four, and of more.
+const WEIGHTS: [(Act, [u32; 4]); 9] = [
+    (Act::Single, [6, 6, 1, 1]),
+    (Act::Aimed, [5, 5, 5, 5]),
+    (Act::Repeated, [4, 4, 2, 2]),
+    (Act::Nested, [6, 4, 2, 1]),
+    (Act::Lagging, [0, 2, 2, 2]),
+    (Act::Storm, [0, 0, 3, 3]),
+    (Act::Staggered, [0, 0, 1, 3]),
+    (Act::Interrupted, [0, 0, 3, 3]),
+    (Act::Meddling, [0, 0, 2, 2]),
+];
+
+impl Act {
+    fn draw(nodes: usize, random: &mut impl Rng) -> Act {
+        let column = match nodes {
+            0 | 1 => 0,
+            2 => 1,
+            3 | 4 => 2,
+            _ => 3,
+        };
+        let row = WEIGHTS.choose_weighted(random, |(_, weights)| weights[column]);
+        row.expect("each column has a weight").0
+    }
+}
+
 pub(super) struct Acts<'a, R> {
     /// The few that this episode uses.
     pub(super) templates: Vec<&'a Template>,
@@ -70,26 +109,14 @@ fn millis(seconds: f64) -> Span {
 impl<'a, R: Rng> Acts<'a, R> {
     pub(super) fn draw(&mut self) {
         let recovery = self.recovery();
-        let shortest = (recovery / PARTS.0).max(PARTS.1).min(recovery);
         let mut left = length(self.guide, self.nodes).as_secs_f64();
         self.used.clear();
         while left > 0.0 {
-            self.unit = magnitude(shortest, recovery, self.random);
-            let seconds = match self.random.random_range(0..21) {
-                0..5 => self.aimed(),
-                6 if self.background.is_some() => self.repeated(),
-                7 | 8 if self.nodes > 1 => self.lagging(false).map(|it| it.1),
-                9..12 if self.nodes > 2 => self.storm(),
-                12 if self.nodes > 2 => self.staggered(),
-                6 | 13 if self.nodes > 4 => self.staggered(),
-                5 | 9..12 => self.repeated(),
-                6..15 => self.nested(),
-                15..18 if self.nodes > 2 => self.interrupted(),
-                18 | 19 if self.nodes > 2 => self.meddling(),
-                _ => None,
-            };
-            left -= recovery + seconds.unwrap_or_else(|| self.single());
+            let act = Act::draw(self.nodes, self.random);
+            let seconds = self.play(act).unwrap_or_else(|| self.single());
+            left -= recovery + seconds;
         }
+
         // The acts above mostly use crashes and absences.
         for template in self.templates.clone() {
             if ![Role::Crash, Role::Own].contains(&template.role)
@@ -97,6 +124,24 @@ impl<'a, R: Rng> Acts<'a, R> {
             {
                 self.alone(template);
             }
+        }
+    }
+
+    /// Adds the entries of an act, and returns how many seconds it takes. None if the episode lacks a fault that it needs.
+    pub(super) fn play(&mut self, act: Act) -> Option<f64> {
+        let recovery = self.recovery();
+        let shortest = (recovery / PARTS.0).max(PARTS.1).min(recovery);
+        self.unit = magnitude(shortest, recovery, self.random);
+        match act {
+            Act::Single => Some(self.single()),
+            Act::Aimed => self.aimed(),
+            Act::Repeated => self.repeated(),
+            Act::Nested => self.nested(),
+            Act::Lagging => self.lagging(false).map(|(_, seconds)| seconds),
+            Act::Storm => self.storm(),
+            Act::Staggered => self.staggered(),
+            Act::Interrupted => self.interrupted(),
+            Act::Meddling => self.meddling(),
         }
     }
 
@@ -202,7 +247,6 @@ impl<'a, R: Rng> Acts<'a, R> {
         }
     }
 
-    /// Each kind of act returns how long it takes.
     fn single(&mut self) -> f64 {
         // The other acts mostly use crashes.
         let weight = |it: &&Template| if it.role == Role::Crash { 1 } else { 4 };

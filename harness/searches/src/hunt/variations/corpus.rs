@@ -1,21 +1,12 @@
 //! The attempts of a hunt, and the choice of the one to mutate next.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 
-use ordeal_store::verdict::failure::Failure;
 use rand::Rng;
 use rand::seq::IndexedRandom;
-use serde::{Deserialize, Serialize};
 
-use super::schedule::Schedule;
-
-/// A run of a hunt.
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct Attempt {
-    pub(crate) schedule: Schedule,
-    pub(crate) behaviours: BTreeSet<u64>,
-    pub failures: Vec<Failure>,
-}
+use crate::hunt::record::Attempt;
+use crate::hunt::schedule::Schedule;
 
 /// All attempts so far.
 #[derive(Debug, Default)]
@@ -26,14 +17,11 @@ pub(super) struct Corpus {
 }
 
 impl Corpus {
-    /// Returns the number of new behaviours.
-    pub(super) fn add(&mut self, attempt: Attempt) -> usize {
-        let before = self.seen.len();
+    pub(super) fn add(&mut self, attempt: Attempt) {
         for behaviour in &attempt.behaviours {
             *self.seen.entry(*behaviour).or_default() += 1;
         }
         self.attempts.push(attempt);
-        self.seen.len() - before
     }
 
     /// Chooses a schedule to mutate.
