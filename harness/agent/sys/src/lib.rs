@@ -7,6 +7,7 @@
 //! This crate is internal to `ordeal`: any release may change its API.
 
 pub mod clock_code;
+pub mod counter;
 pub mod spawn;
 pub mod trace;
 pub mod trap;

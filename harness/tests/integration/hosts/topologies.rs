@@ -40,7 +40,7 @@ fn host() -> Option<Hosts> {
 fn a_supervised_daemon_runs_as_its_user_and_is_started_again_unless_it_has_crashed() {
     let Some(hosts) = host() else { return };
     // The client forgets all writes.
-    hosts.run("test.yaml", "hosts.yaml").exits(1);
+    hosts.run(PLAYBOOK, "hosts.yaml").exits(1);
     assert_eq!(
         hosts.results()["figures"]["daemon_exits"]
             .as_array()
@@ -51,7 +51,7 @@ fn a_supervised_daemon_runs_as_its_user_and_is_started_again_unless_it_has_crash
     let seen = hosts.sh("n1", "cat /srv/prepared /srv/data/starts").stdout;
     assert_eq!(seen, "root\nnobody for n1\nnobody for n1\n");
 
-    let mut crashing = hosts.run("test.yaml", "hosts.yaml");
+    let mut crashing = hosts.run(PLAYBOOK, "hosts.yaml");
     let output = crashing.args(["--set", "end=kill -SEGV $$"]).attempt();
     assert_contains(&output.text(), &["139"]);
     assert_eq!(hosts.sh("n1", "wc -l </srv/data/starts").stdout, "1\n");
@@ -62,7 +62,7 @@ fn a_report_names_no_node_that_the_client_does_not_know() {
     let Some(hosts) = host() else { return };
     let unknown = SYSTEM.replace(r#""value": null"#, r#""value": null, "node": null"#);
     hosts.folder.write("idle.yaml", unknown);
-    hosts.run("test.yaml", "hosts.yaml").exits(1);
+    hosts.run(PLAYBOOK, "hosts.yaml").exits(1);
 
     let report = hosts.ordeal("report latest --full").attempt().stdout;
     assert_contains(&report, &["on an unknown node"]);

@@ -18,6 +18,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde::{Deserialize, Serialize};
 
+use super::container_syncs::SyncWatch;
 use super::parent::{code_of, release_agent, report, supervise, without_env};
 use super::pidfile::Pidfile;
 use crate::requests::host::processes::Process;
@@ -208,8 +209,12 @@ impl Container<'_> {
             sleep(Duration::from_millis(20));
             first = self.find_process(patience)?;
         }
+        let syncs = first.map(SyncWatch::start).transpose()?.flatten();
+        let status = attached.wait()?;
+        syncs.map(SyncWatch::finish).transpose()?;
+
         let was_told = |code| first.is_some_and(|it| self.daemon.was_told(it, code));
-        if was_told(code_of(attached.wait()?)) {
+        if was_told(code_of(status)) {
             return Ok(None);
         }
         ensure!(

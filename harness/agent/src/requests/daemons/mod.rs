@@ -4,6 +4,7 @@
 //! [`pidfile`] lists the files through which they all cooperate.
 
 pub(crate) mod container;
+mod container_syncs;
 mod exits;
 mod family;
 pub(crate) mod login;

@@ -70,7 +70,7 @@ pub(crate) fn run(pidfile: &str, is_meant_to_run: fn(&str) -> Result<bool>) -> R
         let mut command = tools::command(&[OWN_PROGRAM, "become", pidfile]);
         ordeal_sys::spawn::in_new_session(&mut command);
         let child = if daemon.is_of_system() {
-            whole_syncs::spawn(&mut command, log.clone())?
+            whole_syncs::spawn(&mut command)?
         } else {
             command.spawn()?
         };

@@ -5,15 +5,16 @@
 //! matter which file system a call names: without the injector, the data folders would be part of their parents'.
 
 use std::fs::File;
-use std::io::{ErrorKind, Write};
+use std::io::ErrorKind;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::process::{Child, Command};
 use std::thread;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use ordeal_sys::trap::{Answer, Trap, Trapped};
 
+use super::pidfile::Pidfile;
 use crate::requests::host::{paths, volatile};
 use crate::server;
 
@@ -22,9 +23,39 @@ pub(crate) fn folders_file() -> PathBuf {
     volatile("injector/folders")
 }
 
-/// Starts a daemon, with a trap if the injector has mounted any folder. Failures of the trap are told in its `log`.
-pub(super) fn spawn(command: &mut Command, log: PathBuf) -> Result<Child> {
-    if paths::read(&folders_file())?.is_empty() {
+/// Exists if a daemon's calls may not have reached the injector, and says why.
+fn failure_file() -> PathBuf {
+    volatile("injector/syncs-missed")
+}
+
+pub(super) fn has_folders() -> Result<bool> {
+    Ok(!paths::read(&folders_file())?.is_empty())
+}
+
+/// Keeps all later power cuts from undoing writes, unless the injector has ended.
+pub(super) fn note_failure(error: &anyhow::Error) -> Result<()> {
+    if !has_folders()? {
+        return Ok(());
+    }
+    paths::replace(&failure_file(), 0o644, &format!("{error:#}"))
+}
+
+/// Fails unless the injector knows of each `sync` and `syncfs` of a daemon that has just been killed.
+pub(crate) fn require_all_passed_on(daemon: &Pidfile) -> Result<()> {
+    for part in daemon.parts()?.iter().filter(|part| part.is_container()) {
+        part.await_parent()?;
+    }
+    let why = paths::read(&failure_file())?;
+    ensure!(
+        why.is_empty(),
+        "cannot cut the power faithfully, because sync() and syncfs() do not reach the data folders: {why}"
+    );
+    Ok(())
+}
+
+/// Starts a daemon, with a trap if the injector has mounted any folder.
+pub(super) fn spawn(command: &mut Command) -> Result<Child> {
+    if !has_folders()? {
         return Ok(command.spawn()?);
     }
 
@@ -37,13 +68,7 @@ pub(super) fn spawn(command: &mut Command, log: PathBuf) -> Result<Child> {
         let served = trap
             .map_err(anyhow::Error::from)
             .and_then(|trap| serve(&trap));
-        if let (Err(error), Ok(mut log)) = (served, paths::open_to_append(&log)) {
-            // The disk may be full.
-            let _ = writeln!(
-                log,
-                "ordeal: sync() and syncfs() do not reach the data folders: {error:#}"
-            );
-        }
+        served.or_else(|error| note_failure(&error))
     });
     Ok(child?)
 }
@@ -66,7 +91,7 @@ fn serve(trap: &Trap) -> Result<()> {
     }
 }
 
-fn sync_folders() -> Result<()> {
+pub(super) fn sync_folders() -> Result<()> {
     let folders = paths::read(&folders_file())?;
     if folders.is_empty() {
         return Ok(());

@@ -90,6 +90,9 @@ impl PowerLoss {
         let unsynced = format!("{:?}", self.unsynced).to_lowercase();
         if Mounts::read()?.has_layer() {
             log.kill(&Pidfile::new(&self.daemon))?;
+            crate::requests::daemons::whole_syncs::require_all_passed_on(&Pidfile::new(
+                &self.daemon,
+            ))?;
             self.undo_writes(&unsynced)
         } else if self.is_strict {
             bail!(unsupported("strict must be set in the playbook of the run"))

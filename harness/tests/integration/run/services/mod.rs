@@ -114,6 +114,14 @@ fn leftovers(engine: &Engine) -> String {
 }
 
 #[test]
+fn a_service_that_syncs_its_whole_file_system_loses_nothing_in_a_power_cut() {
+    let Some(engine) = stack() else { return };
+    command(&engine, &["power-cut: {on: store}"; 2], "")
+        .env("SYNC", "all")
+        .exits(0);
+}
+
+#[test]
 fn sound_services_survive_and_the_users_data_is_left_alone() {
     let Some(engine) = stack() else { return };
     let script = "$1 volume create precious >/dev/null && $1 volume inspect --format '{{.Mountpoint}}' precious";
