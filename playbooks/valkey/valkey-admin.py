@@ -133,9 +133,10 @@ def begin_migration() -> tuple[int, str]:
 
 def complete_migration(slot: int, target_host: str) -> None:
     """Either shard may have failed over since the migration began."""
-    target = primary_of(target_host)
+    target, source = primary_of(target_host), primary_of(OWN_HOST)
+    # A replica that took over may still have keys, which the source would delete when it loses the slot.
+    move_keys(slot, source, target)
     call(target.host, "CLUSTER", "SETSLOT", slot, "NODE", target.id)
-    source = primary_of(OWN_HOST)
     call(source.host, "CLUSTER", "SETSLOT", slot, "NODE", target.id)
 
 
