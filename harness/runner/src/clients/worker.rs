@@ -64,9 +64,23 @@ pub(crate) enum Following {
     Never,
     /// The client follows the leader. No node has refused an operation yet.
     Ready,
-    /// The client follows the leader, and tries another node if it gets no answer. Counts
-    /// consecutive failures.
-    Active(u32),
+    /// The client follows the leader, and tries another node if it gets no answer.
+    Active {
+        /// How many operations in a row have failed.
+        failures: u32,
+        /// The node that it last tried without being sent there.
+        guessed: usize,
+    },
+}
+
+/// The server after the last guess, other than the one that has just failed.
+///
+/// The guesses go round. If all nodes send a client back to a leader that does not answer, each of them is thus asked,
+/// and only then is a stall proven.
+fn next_guess(servers: &[usize], guessed: usize, failed: usize) -> usize {
+    let later = servers.iter().filter(|server| **server > guessed);
+    let mut in_turn = later.chain(servers).copied();
+    in_turn.find(|server| *server != failed).unwrap_or(failed)
 }
 
 /// How many operations in a row a node may fail before the worker looks for another leader.
@@ -344,7 +358,7 @@ impl Worker {
 
     /// Call this after [`follow_leader`](Self::follow_leader), with the node that was `called`.
     fn note_leader_of(&mut self, invocation: &Invocation, called: usize, answer: &Answer) {
-        let (Following::Active(_), Some(key)) = (self.following, &invocation.key) else {
+        let (Following::Active { .. }, Some(key)) = (self.following, &invocation.key) else {
             return;
         };
         if answer
@@ -488,24 +502,27 @@ impl Worker {
     /// Moves to the leader after a refusal, and to another node if the leader does not answer. Returns
     /// true if it has just found a leader.
     pub(super) async fn follow_leader(&mut self, answer: &Answer) -> bool {
-        let failures = match self.following {
+        let (failures, mut guessed) = match self.following {
             Following::Never => return false,
             Following::Ready if answer.refusal.is_none() => return false,
-            Following::Ready => 0,
-            Following::Active(failures) => failures,
+            Following::Ready => (0, self.node),
+            Following::Active { failures, guessed } => (failures, guessed),
         };
         let is_refused = answer.refusal.is_some();
         let failures = if answer.unavailable { failures + 1 } else { 0 };
-        self.following = Following::Active(failures);
         let leader = answer.refusal.and_then(|refusal| refusal.leader);
         let leader = leader.filter(|leader| *leader != self.node && self.servers.contains(leader));
         let is_lost =
             answer.unavailable && (answer.outcome == Outcome::Info || failures > FAILURES_MAX);
         if is_refused || is_lost {
-            let next = self.servers.iter().find(|server| **server > self.node);
-            self.node = leader.unwrap_or(*next.unwrap_or(&self.servers[0]));
+            if leader.is_none() {
+                guessed = next_guess(&self.servers, guessed, self.node);
+            }
+            self.node = leader.unwrap_or(guessed);
             self.connection.move_to(self.node).await;
         }
+        self.following = Following::Active { failures, guessed };
+
         // Otherwise nodes that name each other as the leader would be asked without a pause.
         leader.is_some() && failures <= 1
     }
@@ -519,5 +536,20 @@ async fn sleep_until(until: Instant, stop: &mut watch::Receiver<bool>) -> bool {
     tokio::select! {
         () = tokio::time::sleep_until(until.into()) => true,
         _ = stop.wait_for(|stop| *stop) => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_client_that_is_always_sent_back_to_a_silent_leader_asks_each_other_node() {
+        let (servers, leader) = ([0, 1, 2, 4], 2);
+        let guesses = std::iter::successors(Some(leader), |guessed| {
+            Some(next_guess(&servers, *guessed, leader))
+        });
+        assert_eq!(Vec::from_iter(guesses.skip(1).take(5)), [4, 0, 1, 4, 0]);
+        assert_eq!(next_guess(&[3], 3, 3), 3);
     }
 }
