@@ -96,10 +96,18 @@ fn the_probe_ready_is_suspected_only_while_the_daemon_runs() {
     );
     for (server, is_suspected) in [("exec sleep 60", true), ("exit 1", false)] {
         lab.folder.write("my-db.yaml", &text);
-        lab.folder
-            .write("my-db-server", format!("#!/bin/sh\n{server}\n"));
+        lab.folder.write(
+            "my-db-server",
+            format!("#!/bin/sh\necho the cause; seq 50; {server}\n"),
+        );
         let output = lab.ordeal("try my-db.yaml").exits(3).text();
         assert_eq!(output.contains("may be wrong"), is_suspected, "{output}");
+
+        let (_, rest) = output.split_once("the logs are in ").unwrap();
+        let kept = std::path::Path::new(rest.lines().next().unwrap());
+        let log = std::fs::read_to_string(kept.join("n1.log")).unwrap();
+        assert_contains(&log, &["the cause"]);
+        std::fs::remove_dir_all(kept).unwrap();
     }
 }
 

@@ -62,7 +62,7 @@ impl TriedOperation {
 }
 
 /// Deploys the plan's system, tries its operations, and stops it again. `logs` is the folder for
-/// the stderr of client programs.
+/// the stderr of client programs, and for the logs of the nodes if the system does not start.
 pub async fn try_operations(
     plan: &Plan,
     cluster: &Cluster,
@@ -88,6 +88,9 @@ pub async fn try_operations(
                 .iter()
                 .filter(|_| !plan.system.definition.roles.is_empty());
             let error = deployment.with_logs(format!("{error:#}"), others).await;
+            if let Err(why) = deployment.fetch_logs(logs).await {
+                progress.log(&format!("cannot copy the logs of the nodes: {why:#}"));
+            }
             return Err(error.context(format!("cannot deploy the system{hint}")));
         }
         progress.phase("try the probes");

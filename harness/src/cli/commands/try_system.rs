@@ -1,8 +1,11 @@
 //! `ordeal try`: tries every operation and probe of a system, before a run.
 
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
 use clap::Args;
+use ordeal_control::stderr::note;
 use ordeal_launch::Launcher;
 use ordeal_runner::{Progress, TriedOperation, try_operations};
 use ordeal_searches::tryout;
@@ -60,8 +63,17 @@ impl Try {
                 placed => placed,
             };
             let plan = plan.map_err(UsageError::wrap)?;
-            let logs = tempfile::tempdir()?;
-            launcher.block_on(try_operations(&plan, cluster, logs.path(), progress))
+            let logs = tempfile::Builder::new()
+                .prefix("ordeal-try-")
+                .permissions(Permissions::from_mode(0o700))
+                .tempdir()?;
+            let tried = launcher.block_on(try_operations(&plan, cluster, logs.path(), progress));
+
+            // An error quotes only the last lines, and the cause is often further up.
+            if tried.is_err() && logs.path().read_dir()?.next().is_some() {
+                note(format_args!("the logs are in {}", logs.keep().display()));
+            }
+            tried
         });
         let mut tried = tried?.cleanly()?;
         if self.workload.is_empty() {

@@ -88,7 +88,8 @@ fn attach(first: Process) -> Result<Vec<Counter>> {
                     // The thread has ended.
                     Err(error) if error.raw_os_error() == Some(libc::ESRCH) => {}
                     Err(error) => {
-                        return Err(error).context("cannot count the system calls of the container");
+                        return Err(error)
+                            .context("cannot count the system calls of the container");
                     }
                 }
             }
