@@ -44,6 +44,8 @@ daemon:
     - "-snapshot-entries={{ snapshot_entries }}"
   log: /var/log/ordeal-hashicorp-raft.log
 
+messages: {ports: ["{{ peer_port }}"]}
+
 version: {http: {path: /status}, answer: json.version or version}  # of the library
 
 ready:

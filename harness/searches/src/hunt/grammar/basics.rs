@@ -26,11 +26,51 @@ const DAMAGE: (usize, u32) = (2, 4);
 /// How often a run has its act. Each time has other lengths and nodes.
 const ACTS_PER_RUN: usize = 3;
 
+/// This many runs come before the early combinations: one without faults, and one with the harshest.
+const EARLY: usize = 2;
+
+/// An act in which something makes an absence worse.
+struct Combination {
+    act: Act,
+    /// The kind of the absence.
+    absence: &'static str,
+    /// The system must also support a fault with this role.
+    needs: Role,
+    /// It comes before most single faults, because few other runs have it.
+    is_early: bool,
+}
+
+static COMBINATIONS: [Combination; 4] = [
+    Combination {
+        act: Act::Meddling,
+        absence: "partition",
+        needs: Role::Blind,
+        is_early: true,
+    },
+    Combination {
+        act: Act::Interrupted,
+        absence: "partition",
+        needs: Role::Burst,
+        is_early: true,
+    },
+    Combination {
+        act: Act::LateAnswers,
+        absence: "pause",
+        needs: Role::Late,
+        is_early: false,
+    },
+    Combination {
+        act: Act::Aftermath,
+        absence: "partition",
+        needs: Role::Crash,
+        is_early: false,
+    },
+];
+
 enum Basic<'a> {
     /// Some faults, one after the other, on the leader and on a follower. The first run has none.
     Faults(usize),
-    /// An act in which clients or an administrator make a fault worse.
-    Traffic(Act),
+    Combined(&'static Combination),
     Growth(&'a Plan),
     SingleNode,
     Damage(&'a Template),
@@ -45,7 +85,9 @@ impl Grammar {
     fn basic_templates(&self) -> Vec<&Template> {
         let mut templates: Vec<&Template> = self.sizes[&self.usual_size()].iter().collect();
         templates.retain(|it| {
-            ![Role::Background, Role::Burst].contains(&it.role) && it.kind() != "membership"
+            it.role != Role::Background
+                && !Role::TRAFFIC.contains(&it.role)
+                && it.kind() != "membership"
         });
         templates.sort_by_key(|it| (it.role == Role::Own, it.role == Role::Strain));
         templates
@@ -54,26 +96,32 @@ impl Grammar {
     fn all_basics(&self) -> Vec<Basic<'_>> {
         let mut all: Vec<Basic> = (0..self.single_faults()).map(Basic::Faults).collect();
 
-        // Early, because few other runs have them.
-        let has = |role| {
-            self.sizes[&self.usual_size()]
-                .iter()
-                .any(|it| it.role == role)
+        let usable = &self.sizes[&self.usual_size()];
+        let is_possible = |combination: &&Combination| {
+            self.usual_size() > 2
+                && self.absence_of(combination).is_some()
+                && usable.iter().any(|it| it.role == combination.needs)
         };
-        let acts = [
-            (Act::Meddling, Role::Blind),
-            (Act::Interrupted, Role::Burst),
-        ];
-        for (act, needed) in acts {
-            if self.usual_size() > 2 && has(Role::Absence) && has(needed) {
-                all.insert(all.len().min(2), Basic::Traffic(act));
-            }
+        for combination in COMBINATIONS.iter().filter(is_possible) {
+            let position = if combination.is_early {
+                all.len().min(EARLY)
+            } else {
+                all.len()
+            };
+            all.insert(position, Basic::Combined(combination));
         }
 
         all.extend(self.growth.iter().map(Basic::Growth));
         all.extend(self.crashes_alone().take(1).map(|_| Basic::SingleNode));
         all.extend(self.damages().map(Basic::Damage));
         all
+    }
+
+    /// The absence of a combination, or any other if the system's promises leave that kind out.
+    fn absence_of(&self, combination: &Combination) -> Option<&Template> {
+        let usable = self.sizes[&self.usual_size()].iter();
+        let absences = usable.filter(|it| it.role == Role::Absence);
+        absences.min_by_key(|it| it.kind() != combination.absence)
     }
 
     /// The number of these runs.
@@ -89,7 +137,7 @@ impl Grammar {
     ) -> Result<Plan> {
         match self.all_basics()[number] {
             Basic::Faults(index) => self.with_single_faults(index, random),
-            Basic::Traffic(act) => self.with_traffic(act, guide, random),
+            Basic::Combined(combination) => self.combined(combination, guide, random),
             Basic::Growth(plan) => Ok(plan.clone()),
             Basic::SingleNode => self.alone(random),
             Basic::Damage(template) => self.damaged(template, number, random),
@@ -97,24 +145,26 @@ impl Grammar {
     }
 
     /// It has no final restart, which would free a node that is only stuck in memory.
-    fn with_traffic(&self, act: Act, guide: &dyn Guide, random: &mut impl Rng) -> Result<Plan> {
+    fn combined(
+        &self,
+        combination: &Combination,
+        guide: &dyn Guide,
+        random: &mut impl Rng,
+    ) -> Result<Plan> {
         let draft = self.variants[0].with_name(NAME);
         let names = node_names(self.usual_size(), &self.hosts);
         let usable = &self.sizes[&self.usual_size()];
-        // The first of each role is its plainest form: a kill, and a partition.
+        // The first of each role is its plainest form, such as a kill.
         let first_of = |role| usable.iter().find(|template| template.role == role);
 
         let mut acts = self.acts(&names, guide, random);
-        acts.templates = [Role::Crash, Role::Absence]
+        acts.templates = [first_of(Role::Crash), self.absence_of(combination)]
             .into_iter()
-            .filter_map(first_of)
+            .flatten()
             .collect();
-        acts.traffic = [Role::Burst, Role::Blind]
-            .into_iter()
-            .filter_map(first_of)
-            .collect();
+        acts.traffic = Role::TRAFFIC.into_iter().filter_map(first_of).collect();
         for _ in 0..ACTS_PER_RUN {
-            acts.play(act);
+            acts.play(combination.act);
         }
         let entries = acts.entries.into_iter().collect::<Result<_>>()?;
         let workloads = draft.playbook.workloads[..1].to_vec();

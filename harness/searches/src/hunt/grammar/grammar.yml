@@ -11,6 +11,7 @@
 #   step        is over once it is done; the steps of `undo` follow it
 #   burst       is traffic that a node gets as it goes
 #   blind       is a request that concerns a node that is away
+#   late        holds up the messages to a leader that is about to go
 faults:
   - {role: crash, weight: 8, fault: {kill: NODES}}
   - {role: crash, weight: 2, fault: {stop: NODES}}
@@ -29,6 +30,7 @@ faults:
   - {role: strain, weight: 0.3, fault: {corrupt: {on: NODES, share: {from: 1, to: 20, unit: "%"}}}}
   - {role: strain, weight: 0.5, fault: {rate: {on: NODES, kbit: {from: 32, to: 4096}}}}
   - {role: strain, weight: 2, fault: {message: {do: {any: [hold, hold, cut]}, from: NODES}}}
+  - {role: late, weight: 1, fault: {message: {do: hold, from: all, to: NODES}}}
   - role: strain
     weight: 2
     fault:

@@ -64,7 +64,7 @@ const OWN_FAULTS: f64 = 0.7;
 /// The share of the episodes that have a [background fault](Role::Background).
 const BACKGROUND: f64 = 0.5;
 
-/// The share of the episodes that have a burst, and that of those with blind requests.
+/// The share of the episodes that have each kind of [traffic](Role::TRAFFIC).
 const TRAFFIC: f64 = 0.7;
 
 /// The factor for the weights of crashes and absences, once an episode has those that it needs.
@@ -351,7 +351,8 @@ impl Grammar {
         for episode in 1..=episodes {
             // The system's own faults may keep a node down for good.
             let fits = |it: &&Template| {
-                ![Role::Background, Role::Burst, Role::Blind].contains(&it.role)
+                it.role != Role::Background
+                    && !Role::TRAFFIC.contains(&it.role)
                     && (it.role != Role::Own || episode == episodes || crashes.is_empty())
             };
             let usable: Vec<&Template> = all().filter(fits).collect();
@@ -362,7 +363,7 @@ impl Grammar {
             let mild = backgrounds.choose_weighted(acts.random, |it| it.weight);
             let mild = mild.ok().copied();
             acts.background = mild.filter(|_| acts.random.random_bool(BACKGROUND));
-            let traffic = all().filter(|it| [Role::Burst, Role::Blind].contains(&it.role));
+            let traffic = all().filter(|it| Role::TRAFFIC.contains(&it.role));
             acts.traffic = traffic
                 .filter(|_| acts.random.random_bool(TRAFFIC))
                 .collect();

@@ -59,8 +59,14 @@ pub(super) enum Role {
     Step,
     Burst,
     Blind,
+    Late,
     /// From `promises.faults`. It keeps its target, and nothing overlaps with it.
     Own,
+}
+
+impl Role {
+    /// These are no faults by themselves. Each makes an absence worse, in an act of its own.
+    pub(super) const TRAFFIC: [Role; 3] = [Role::Burst, Role::Blind, Role::Late];
 }
 
 #[derive(Debug, Clone, Deserialize)]

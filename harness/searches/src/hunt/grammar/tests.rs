@@ -333,7 +333,7 @@ fn basics_and_episodes_are_stored_without_loss() {
 }
 
 #[test]
-fn the_basics_have_a_burst_a_silence_and_a_blind_request() {
+fn the_basics_have_a_burst_a_silence_a_blind_request_and_late_answers() {
     let (grammar, mut kinds) = (grammar("raft-node", &[]), BTreeSet::new());
     for number in 0..grammar.basics() {
         let mut random = ordeal_system::generator::random(1, "test", number as u64);
@@ -346,7 +346,20 @@ fn the_basics_have_a_burst_a_silence_and_a_blind_request() {
         }
     }
     assert!(
-        kinds.is_superset(&["ballast", "silence", "membership"].into()),
+        kinds.is_superset(&["ballast", "silence", "membership", "message"].into()),
         "{kinds:?}"
     );
+}
+
+#[test]
+fn a_crashed_node_sometimes_returns_into_a_partition() {
+    let drawn = episodes(&grammar("etcd", &[]), &Reach::default(), 150);
+    let mut pairs = drawn
+        .iter()
+        .flat_map(|(plan, _)| plan.loaded.playbook.faults.windows(2));
+    assert!(pairs.any(|pair| {
+        ["kill", "power-cut"].contains(&pair[0].fault.kind())
+            && pair[1].fault.kind() == "partition"
+            && pair[1].when.from == Some(Cue::BeforeHeal)
+    }));
 }

@@ -2,11 +2,12 @@
 //! one before.
 //!
 //! An act is one fault, a lasting one during which others strike, the same fault again and again, a storm, a change of
-//! members and its way back, a fault that waits for a situation together with those that bring the situation about, or an
-//! absence that [traffic] makes worse.
+//! members and its way back, a fault that waits for a situation together with those that bring the situation about, an
+//! absence that [traffic] makes worse, or a strike with its [sequel](sequels).
 
 mod aimed;
 mod overlapping;
+mod sequels;
 mod traffic;
 
 use std::time::Duration;
@@ -34,6 +35,9 @@ const LASTS: (f64, f64) = (0.05, 15.0);
 /// not made shorter than this, in seconds.
 const PARTS: (f64, f64) = (3.0, 1.0);
 
+/// The share of the strikes on one node during a change of members that have a [sequel](sequels).
+const SEQUEL_IN_CHANGE: f64 = 0.5;
+
 const DOWN: [Role; 2] = [Role::Crash, Role::Absence];
 
 #[derive(Clone, Copy)]
@@ -47,10 +51,12 @@ pub(super) enum Act {
     Staggered,
     Interrupted,
     Meddling,
+    Aftermath,
+    LateAnswers,
 }
 
 /// How often each act is drawn, in clusters of one node, of two, of three or four, and of more.
-const WEIGHTS: [(Act, [u32; 4]); 9] = [
+const WEIGHTS: [(Act, [u32; 4]); 11] = [
     (Act::Single, [6, 6, 1, 1]),
     (Act::Aimed, [5, 5, 5, 5]),
     (Act::Repeated, [4, 4, 2, 2]),
@@ -60,6 +66,8 @@ const WEIGHTS: [(Act, [u32; 4]); 9] = [
     (Act::Staggered, [0, 0, 1, 3]),
     (Act::Interrupted, [0, 0, 3, 3]),
     (Act::Meddling, [0, 0, 2, 2]),
+    (Act::Aftermath, [0, 2, 3, 3]),
+    (Act::LateAnswers, [0, 0, 2, 2]),
 ];
 
 impl Act {
@@ -78,7 +86,7 @@ impl Act {
 pub(super) struct Acts<'a, R> {
     /// The few that this episode uses.
     pub(super) templates: Vec<&'a Template>,
-    /// The bursts and the blind requests that this episode uses. Only the acts of [`traffic`] have them.
+    /// The bursts, blind requests and late answers that this episode uses. Only some acts have them.
     pub(super) traffic: Vec<&'a Template>,
     pub(super) background: Option<&'a Template>,
     pub(super) situations: &'a [Situation],
@@ -142,6 +150,8 @@ impl<'a, R: Rng> Acts<'a, R> {
             Act::Staggered => self.staggered(),
             Act::Interrupted => self.interrupted(),
             Act::Meddling => self.meddling(),
+            Act::Aftermath => self.aftermath(),
+            Act::LateAnswers => self.late_answers(),
         }
     }
 
@@ -305,6 +315,9 @@ impl<'a, R: Rng> Acts<'a, R> {
                 self.add(strike, &on, lasts, when);
                 self.aim(MEMBERS, true);
                 seconds += delay + lasts;
+                if on.names().len() == 1 && self.random.random_bool(SEQUEL_IN_CHANGE) {
+                    seconds += self.sequel(&on, lasts);
+                }
             }
             seconds += self.recovery();
         }

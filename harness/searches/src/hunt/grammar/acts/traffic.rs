@@ -16,7 +16,7 @@ use super::{Acts, millis};
 const REQUESTS: RangeInclusive<usize> = 1..=3;
 
 impl<'a, R: Rng> Acts<'a, R> {
-    fn of_traffic(&mut self, role: Role) -> Option<&'a Template> {
+    pub(super) fn of_traffic(&mut self, role: Role) -> Option<&'a Template> {
         let fitting: Vec<_> = self.traffic.iter().filter(|it| it.role == role).collect();
         fitting.choose(self.random).map(|it| **it)
     }
