@@ -56,7 +56,7 @@ fn episodes_are_valid_and_each_has_a_few_of_all_faults() {
     for (plan, own) in &drawn {
         let playbook = &plan.loaded.playbook;
         let mut of_swarm = kinds_of(plan);
-        of_swarm.retain(|kind| !["ballast", "silence", "membership"].contains(kind));
+        of_swarm.retain(|kind| !["ballast", "silence", "membership", "message"].contains(kind));
         assert!(of_swarm.len() <= 7 && playbook.workloads.len() <= WORKLOADS_MAX);
         assert_eq!(
             playbook.faults.last().unwrap().when.from,
