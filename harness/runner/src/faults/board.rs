@@ -39,6 +39,8 @@ pub(super) struct Turn {
     pub(super) stage: Stage,
     /// The time of the timetable at which it struck.
     pub(super) struck: Duration,
+    /// The time of the timetable at which it ends if nothing is slow. None if that depends on a condition.
+    pub(super) planned_end: Option<Duration>,
     /// True once a nemesis program has asked for its end.
     pub(super) is_released: bool,
     /// The index of its record, once it has one.
@@ -69,6 +71,7 @@ impl Turn {
             lasts,
             stage: Stage::Waiting,
             struck: Duration::ZERO,
+            planned_end: None,
             is_released: false,
             record: None,
         }
@@ -104,6 +107,12 @@ impl Board {
 
     pub(super) fn has_struck(&self, turn: &Turn) -> bool {
         turn.record.is_some_and(|it| self.records[it].has_struck())
+    }
+
+    /// True if a fault that was planned to be over by a time is not, because the hosts were slow to install or heal it.
+    pub(super) fn is_behind(&self, time: Duration) -> bool {
+        let mut unfinished = self.turns.iter().filter(|it| it.stage < Stage::Over);
+        unfinished.any(|it| it.planned_end.is_some_and(|end| end <= time))
     }
 
     /// The turn that a turn follows.
@@ -191,6 +200,25 @@ mod tests {
         };
         assert!(is_held_up(true, Stage::Waiting) && !is_held_up(true, Stage::Armed));
         assert!(is_held_up(false, Stage::Striking) && !is_held_up(false, Stage::Installed));
+    }
+
+    #[test]
+    fn the_timetable_is_behind_while_a_fault_outlasts_its_planned_end() {
+        let is_behind = |stage, seconds| {
+            let kill = serde_json::from_str(r#"{"kill": "one", "at": "1s"}"#).unwrap();
+            let turn = Turn {
+                stage,
+                planned_end: Some(Duration::from_secs(2)),
+                ..Turn::new(0, &kill, 0, Duration::from_secs(1))
+            };
+            let board = Board {
+                turns: vec![turn],
+                ..Board::default()
+            };
+            board.is_behind(Duration::from_secs(seconds))
+        };
+        assert!(is_behind(Stage::Installed, 2));
+        assert!(!is_behind(Stage::Installed, 1) && !is_behind(Stage::Over, 2));
     }
 
     #[test]

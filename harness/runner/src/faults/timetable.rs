@@ -133,12 +133,12 @@ impl<'a> Timetable<'a> {
 
     fn turn(&self, planned: &PlannedFault) -> Turn {
         let lasts = planned.until.saturating_sub(planned.at);
-        Turn::new(
-            planned.entry,
-            &self.entries[planned.entry],
-            planned.seed,
-            lasts,
-        )
+        let entry = &self.entries[planned.entry];
+        let has_fixed_end = entry.when.after.is_none() && !entry.fault.is_instant();
+
+        let mut turn = Turn::new(planned.entry, entry, planned.seed, lasts);
+        turn.planned_end = has_fixed_end.then_some(planned.until);
+        turn
     }
 
     /// The times at which the installed faults struck.
@@ -173,6 +173,14 @@ impl<'a> Timetable<'a> {
             return None;
         }
         for at in 0..self.waiting.len() {
+            // Whether a change is safe depends on who is down. It would be skipped for a fault that was to be over by now.
+            let due = &self.waiting[at].0;
+            if self.entries[due.entry].fault.changes_members()
+                && self.board.borrow().is_behind(due.at)
+            {
+                continue;
+            }
+
             let is_ready = match &self.waiting[at].1 {
                 Some(condition) => self.conditions.is_met(condition).await,
                 None => true,
