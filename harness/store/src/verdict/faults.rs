@@ -208,6 +208,12 @@ pub struct Settled {
 }
 
 impl FaultRecord {
+    /// Its effect on the leadership, if two nodes claimed to lead for a while.
+    pub fn contest(&self) -> Option<&Leadership> {
+        let leadership = self.leadership.as_ref();
+        leadership.filter(|it| it.moved && it.contested_ns.is_some())
+    }
+
     /// The faults in the order in which reports number them: by time, and then those that never began.
     pub fn as_numbered(records: &[FaultRecord]) -> Vec<&FaultRecord> {
         let mut records = Vec::from_iter(records);

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ordeal_store::verdict::{BY_HAND, FaultRecord, Grudge, Outage, Resumed, Trigger, TurnOutcome};
+use ordeal_store::verdict::{
+    BY_HAND, FaultRecord, Grudge, Leadership, Outage, Resumed, Trigger, TurnOutcome,
+};
 use serde::{Deserialize, Serialize};
 
 use super::operation::Line;
@@ -34,6 +36,9 @@ pub(crate) struct FaultView {
     pub(crate) trigger: Option<Trigger>,
     #[serde(skip)]
     pub(crate) resumed: Option<Resumed>,
+    /// Set if the leader went on claiming to lead beside its successor.
+    #[serde(skip)]
+    pub(crate) contest: Option<Leadership>,
     /// For a partition: which nodes drop whose packets, and which are left without a majority.
     pub grudge: Grudge,
     pub(crate) cut_off: BTreeSet<String>,
@@ -73,6 +78,7 @@ impl FaultView {
             losses: fault.losses_in_words().collect(),
             trigger: fault.trigger.clone(),
             resumed: fault.resumed,
+            contest: fault.contest().cloned(),
             grudge: fault.grudge.clone(),
             start_ns: fault.start_ns,
             end_ns: fault.end_ns.unwrap_or(open_end_ns),

@@ -2,7 +2,7 @@
 
 use ordeal_checker::Verdict;
 use ordeal_checker::findings::{Finding, Severity};
-use ordeal_store::verdict::{Property, REPLICAS, Results};
+use ordeal_store::verdict::{FaultRecord, Property, REPLICAS, Results};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -187,6 +187,7 @@ pub(crate) fn remarks(results: &Results) -> Vec<String> {
         remarks.extend(named.map(|line| clip(&line, STEP_BYTES_MAX)));
     }
     remarks.extend(reported::remarks(results));
+    remarks.extend(longest_contest(results));
     let properties = &results.properties;
     if !properties.is_empty() && properties.iter().all(|it| it.name != REPLICAS) {
         remarks.push(match results.not_checked.get(REPLICAS) {
@@ -195,4 +196,14 @@ pub(crate) fn remarks(results: &Results) -> Vec<String> {
         });
     }
     remarks
+}
+
+/// Two claims to lead break no promise. But a valid run with them may only have missed a split brain, so its reader must know.
+fn longest_contest(results: &Results) -> Option<String> {
+    let numbered = FaultRecord::as_numbered(&results.faults)
+        .into_iter()
+        .zip(1..);
+    let contests = numbered.filter_map(|(fault, number)| Some((fault.contest()?, number)));
+    let (contest, number): (_, usize) = contests.max_by_key(|(it, _)| it.contested_ns)?;
+    Some(format!("under fault {number}, {contest}"))
 }

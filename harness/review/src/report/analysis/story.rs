@@ -14,6 +14,9 @@ use crate::report::text::{clip, count, duration_ns, many};
 
 const LINE_BYTES_MAX: usize = 400;
 
+/// The anomaly of a write that some nodes have, and others lack.
+const NOT_REPLICATED: &str = "not-replicated";
+
 /// One line of the story of an invalid run.
 #[derive(Clone, Debug, Default, Serialize, JsonSchema)]
 pub(crate) struct Event {
@@ -189,7 +192,9 @@ fn plainly(fault: &FaultView) -> String {
     };
     let losses = (!fault.losses.is_empty())
         .then(|| format!(" The largest losses: {}.", fault.losses.join("; ")));
-    let details = [moment, restart, Some(".".into()), losses];
+    let contest = fault.contest.as_ref();
+    let contest = contest.map(|it| format!(" Meanwhile {it}."));
+    let details = [moment, restart, Some(".".into()), losses, contest];
     what + &details.into_iter().flatten().collect::<String>()
 }
 
@@ -270,7 +275,12 @@ fn extent_of_loss(finding: &Finding) -> String {
         return String::new();
     }
     let bound = if finding.is_minimum { "at least " } else { "" };
-    format!(" In all, {bound}{} writes were lost.", count(finding.count))
+    // Each of these writes is still on some node, and no single node need lack them all.
+    let fate = match finding.id.as_str() {
+        NOT_REPLICATED => "are missing on some node",
+        _ => "were lost",
+    };
+    format!(" In all, {bound}{} writes {fate}.", count(finding.count))
 }
 
 /// What an outage meant for the clients.
