@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use futures::future::join_all;
-use ordeal_control::Control;
+use ordeal_control::{Control, names};
 use ordeal_system::{Deployment, Group, Members, Node, ProbeError, Probes, RaftProbe};
 use ordeal_yaml::source::shortened;
 
@@ -53,7 +53,9 @@ pub(super) async fn probes(plan: &Plan, probes: &Arc<Probes>) -> Result<Vec<Trie
         let named = named
             .flat_map(|(_, answer)| answer)
             .filter(|name| plan.system.node(name).is_some());
-        let leaders: BTreeSet<&String> = named.collect();
+        let mut leaders: BTreeSet<String> = named.cloned().collect();
+        // A monitor or a witness has no rows, but its claim counts in a run.
+        leaders.extend(leaders_named_without_clients(plan, probes).await);
         let is_done =
             failures.is_empty() && leaders.len() <= 1 && all.iter().flatten().all(|it| works(it.0));
         if !is_done && start.elapsed() < PROBE_WITHIN {
@@ -90,8 +92,9 @@ pub(super) async fn probes(plan: &Plan, probes: &Arc<Probes>) -> Result<Vec<Trie
                 } else if *key == "leader" && leaders.len() > 1 {
                     row.is_limited = true;
                     row.outcome = format!(
-                        "{}\nother nodes name another leader: check {}, and that the nodes form one cluster; shards need `groups`",
+                        "{}\nother nodes name another leader ({}): check {}, and that the nodes form one cluster; shards need `groups`",
                         row.outcome,
+                        names::join(&leaders, " or "),
                         plan.system.name_key(&["leader", "answer"])
                     );
                 }
@@ -323,4 +326,16 @@ pub(super) async fn restart(
         ready,
     ));
     Ok(rows)
+}
+
+/// The leaders according to the nodes that serve no clients. These need not answer the probe.
+async fn leaders_named_without_clients(plan: &Plan, probes: &Probes) -> Vec<String> {
+    if plan.system.definition.is_sharded() {
+        return Vec::new();
+    }
+    let nodes = plan.system.nodes.iter();
+    let others = nodes.filter(|node| !plan.system.serves_clients(node));
+    let views = join_all(others.map(|node| probes.groups_known_to(node))).await;
+    let groups = views.into_iter().flatten().flatten();
+    groups.filter_map(|group| group.leader).collect()
 }

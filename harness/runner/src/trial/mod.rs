@@ -62,7 +62,7 @@ impl TriedOperation {
 }
 
 /// Deploys the plan's system, tries its operations, and stops it again. `logs` is the folder for
-/// the stderr of client programs, and for the logs of the nodes if the system does not start.
+/// the stderr of client programs, and for the logs of the nodes if anything fails.
 pub async fn try_operations(
     plan: &Plan,
     cluster: &Cluster,
@@ -88,9 +88,6 @@ pub async fn try_operations(
                 .iter()
                 .filter(|_| !plan.system.definition.roles.is_empty());
             let error = deployment.with_logs(format!("{error:#}"), others).await;
-            if let Err(why) = deployment.fetch_logs(logs).await {
-                progress.log(&format!("cannot copy the logs of the nodes: {why:#}"));
-            }
             return Err(error.context(format!("cannot deploy the system{hint}")));
         }
         progress.phase("try the probes");
@@ -116,7 +113,13 @@ pub async fn try_operations(
         tried.extend(cluster::untried(plan));
         Ok(tried)
     };
-    let tried = trying.await;
+    let tried: Result<Vec<TriedOperation>> = trying.await;
+    let has_failed = !tried
+        .as_ref()
+        .is_ok_and(|rows| rows.iter().all(|it| it.is_ok));
+    if has_failed && let Err(why) = deployment.fetch_logs(logs).await {
+        progress.log(&format!("cannot copy the logs of the nodes: {why:#}"));
+    }
     deployment.down().await?;
     tried
 }

@@ -69,8 +69,11 @@ impl Try {
                 .tempdir()?;
             let tried = launcher.block_on(try_operations(&plan, cluster, logs.path(), progress));
 
-            // An error quotes only the last lines, and the cause is often further up.
-            if tried.is_err() && logs.path().read_dir()?.next().is_some() {
+            // The cause of a failure is often in a log, further up than an error quotes it.
+            let has_failed = !tried
+                .as_ref()
+                .is_ok_and(|rows| rows.iter().all(|it| it.is_ok));
+            if has_failed && logs.path().read_dir()?.next().is_some() {
                 note(format_args!("the logs are in {}", logs.keep().display()));
             }
             tried
