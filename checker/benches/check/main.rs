@@ -2,12 +2,17 @@
 //! allocator of `ordeal`.
 //!
 //! `cargo bench -p ordeal-checker -- WORD…` measures only the rows whose names contain one of the words.
+//! `cargo bench -p ordeal-checker -- grid [ARGUMENT…]` times every model; see [`grid`].
 //! `cargo bench -p ordeal-checker -- corpus FOLDER [LEVEL]` checks the histories of a paper.
 
 mod corpus;
+mod grid;
 mod peers;
 mod predicates;
 mod process;
+#[path = "../../tests/services/mod.rs"]
+mod services;
+mod table;
 
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
@@ -74,11 +79,15 @@ fn main() -> ExitCode {
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match words[..] {
         ["--row", row] => println!("| {row} | {} |", Row(row).measure()),
-        ["--check", model, level, ref paths @ ..] => {
-            for path in paths {
-                process::check_and_print(model, level, path.as_ref());
-            }
+        ["--check", model, level, budget, ref paths @ ..] => {
+            let check = process::Check {
+                model: model.parse().unwrap(),
+                level: level.parse().unwrap(),
+                budget: Duration::from_secs_f64(budget.parse().unwrap()),
+            };
+            check.print_all(paths);
         }
+        ["grid", ref arguments @ ..] => grid::run(arguments),
         ["corpus", folder, ref level @ ..] => {
             return ExitCode::from(u8::from(!corpus::run(
                 folder.as_ref(),
@@ -207,29 +216,7 @@ impl Row<'_> {
     fn csv(&self) -> String {
         let (history, mut lines) = (self.history(), Vec::new());
         history::write(&history, &mut lines, Format::Jsonl).unwrap();
-        let mut table = csv::Writer::from_writer(Vec::new());
-        table
-            .write_record(["client", "op", "key", "value", "status", "start", "end"])
-            .unwrap();
-        for call in history.calls().unwrap().iter() {
-            let [start, end] = [call.invoke, call.complete].map(|it| history.op(it as usize));
-            let value = if start.value.is_null() {
-                end.value
-            } else {
-                start.value
-            };
-            let row = (
-                start.process,
-                start.f,
-                start.key.as_str(),
-                value.to_string(),
-                end.type_,
-                start.time,
-                end.time,
-            );
-            table.serialize(row).unwrap();
-        }
-        let files = [table.into_inner().unwrap(), lines];
+        let files = [table::csv(&history), lines];
         let rounds = [(); ROUNDS].map(|()| {
             files.each_ref().map(|bytes| {
                 let started = Instant::now();

@@ -3,10 +3,11 @@
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 use std::process::Command;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use ordeal_checker::history::{self, ReadOptions};
-use ordeal_checker::{Options, Source, Task, check_source};
+use ordeal_checker::transactions::NamedLevel;
+use ordeal_checker::{Budget, Model, Options, Source, Task, check_source};
 use serde_json::json;
 
 pub(crate) struct Measurement {
@@ -41,42 +42,81 @@ pub(crate) fn measure(command: &[OsString]) -> Measurement {
     }
 }
 
-/// The command that prints one line of JSON for each history.
+/// The command of a [`Check`] with the default budget.
 pub(crate) fn ordeal(model: &str, level: &str, paths: &[impl AsRef<OsStr>]) -> Vec<OsString> {
-    let program = std::env::current_exe().unwrap().into_os_string();
-    let mut command = vec![program, "--check".into(), model.into(), level.into()];
-    command.extend(paths.iter().map(OsString::from));
-    command
+    let check = Check {
+        model: model.parse().unwrap(),
+        level: level.parse().unwrap(),
+        budget: Budget::default().time,
+    };
+    check.command(paths)
 }
 
-/// The other side of [`ordeal`].
-pub(crate) fn check_and_print(model: &str, level: &str, path: &Path) {
-    let mut options = Options::new(model.parse().unwrap());
-    options.transactions.level = level.parse().unwrap();
-    let tasks = [Task {
-        options,
-        processes: None,
-    }];
-    let reports = history::open(path)
-        .map_err(Into::into)
-        .and_then(|(mut input, _)| {
-            let source = Source {
-                input: &mut input,
-                options: ReadOptions::default(),
-                renames: &[],
-                folder: &std::env::temp_dir(),
-            };
-            check_source(source, &tasks)
+/// A check in a process of its own.
+pub(crate) struct Check {
+    pub(crate) model: Model,
+    /// Ignored by models without levels.
+    pub(crate) level: NamedLevel,
+    pub(crate) budget: Duration,
+}
+
+impl Check {
+    /// The command that prints one line of JSON for each history.
+    pub(crate) fn command(&self, paths: &[impl AsRef<OsStr>]) -> Vec<OsString> {
+        let program = std::env::current_exe().unwrap().into_os_string();
+        let budget = self.budget.as_secs_f64().to_string();
+        let mut command = vec![program];
+        command
+            .extend(["--check", self.model.name, self.level.name(), &budget].map(OsString::from));
+        command.extend(paths.iter().map(OsString::from));
+        command
+    }
+
+    /// The other side of [`Check::command`].
+    pub(crate) fn print_all(&self, paths: &[&str]) {
+        // A check that ignores its budget must not hold up the benchmark.
+        const READING_MAX: Duration = Duration::from_secs(3);
+        let limit = (READING_MAX + 2 * self.budget) * paths.len() as u32;
+        std::thread::spawn(move || {
+            std::thread::sleep(limit);
+            println!("{}", json!({"verdict": "stopped"}));
+            std::process::exit(0);
         });
-    let result = match reports.as_deref() {
-        Ok([report, ..]) => json!({
-            "verdict": report.missing_evidence().map_or(report.verdict.name(), |_| "without evidence"),
-            "reason": report.reason,
-            "operations": report.figures.ops,
-            "proof": report.counterexample.len().div_ceil(2),
-            "check_ms": report.figures.elapsed_ms,
-        }),
-        other => json!({"verdict": "unknown", "reason": other.err().map(ToString::to_string)}),
-    };
-    println!("{result}");
+
+        for path in paths {
+            self.print(path.as_ref());
+        }
+    }
+
+    fn print(&self, path: &Path) {
+        let mut options = Options::new(self.model);
+        options.set_level(self.level);
+        options.budget.time = self.budget;
+        let tasks = [Task {
+            options,
+            processes: None,
+        }];
+        let reports = history::open(path)
+            .map_err(Into::into)
+            .and_then(|(mut input, _)| {
+                let source = Source {
+                    input: &mut input,
+                    options: ReadOptions::default(),
+                    renames: &[],
+                    folder: &std::env::temp_dir(),
+                };
+                check_source(source, &tasks)
+            });
+        let result = match reports.as_deref() {
+            Ok([report, ..]) => json!({
+                "verdict": report.missing_evidence().map_or(report.verdict.name(), |_| "without evidence"),
+                "reason": report.reason,
+                "operations": report.figures.ops,
+                "proof": report.counterexample.len().div_ceil(2),
+                "check_ms": report.figures.elapsed_ms,
+            }),
+            other => json!({"verdict": "unknown", "reason": other.err().map(ToString::to_string)}),
+        };
+        println!("{result}");
+    }
 }
