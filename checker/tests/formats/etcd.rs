@@ -176,9 +176,8 @@ fn each_broken_guarantee_is_found() {
     assert_eq!(check_edited(&on_revoked_lease).verdict, Verdict::Invalid);
 }
 
-#[test]
-fn a_history_that_only_an_expired_lease_explains_has_no_verdict() {
-    // Nobody revokes the lease. The put of unknown outcome could have made the revision at which its key is gone.
+/// Nobody revokes the lease. The put of unknown outcome could have made the revision at which its key is gone.
+fn with_an_expired_lease() -> Value {
     let keys = json!({"Type": "range", "Range": {"Start": "/", "End": "0", "KeysOnly": true}});
     let mut run = sound();
     run["watch"]["Responses"] = json!([]);
@@ -187,10 +186,32 @@ fn a_history_that_only_an_expired_lease_explains_has_no_verdict() {
     for call in [4, 5] {
         run["calls"][call]["Output"]["Revision"] = json!(4);
     }
+    run
+}
 
-    let report = check_folder(&run, "history.html");
+#[test]
+fn a_history_that_only_an_expired_lease_explains_has_no_verdict() {
+    let report = check_folder(&with_an_expired_lease(), "history.html");
     assert_eq!(report.verdict, Verdict::Unknown);
     assert!(report.reason.unwrap().contains("expiry of a lease"));
+}
+
+#[test]
+fn an_expired_lease_is_no_violation_if_a_later_revision_is_unexplained() {
+    // Two more puts time out, too late to have made revision 6.
+    let mut run = with_an_expired_lease();
+    run["calls"][5]["Output"]["Revision"] = json!(6);
+    for client in [7, 8] {
+        let mut late = run["calls"][3].clone();
+        late["ClientId"] = json!(client);
+        late["Call"] = json!(80);
+        late["Return"] = json!(85);
+        run["calls"].as_array_mut().unwrap().push(late);
+    }
+
+    let report = check_folder(&run, "history.html");
+    assert_eq!(report.verdict, Verdict::Unknown, "{:?}", report.reason);
+    assert!(report.reason.unwrap().contains("after revision 5"));
 }
 
 #[test]

@@ -318,10 +318,10 @@ impl<'a> Replay<'a> {
         let budget = BudgetTracker::new(&tally.options.budget).with_growth_limit();
         let failure = match self.search(tally, &budget, Leases::Last) {
             Ok(()) => return,
-            Err(Failure::Contradicted(contradiction)) => match self.search(tally, &budget, Leases::MayExpire) {
+            // An expiry may explain this contradiction, so only the second search can prove a violation.
+            Err(Failure::Contradicted(_)) => match self.search(tally, &budget, Leases::MayExpire) {
                 Ok(()) => Failure::Undecided("only the expiry of a lease explains the responses, and the recording has no times to live".into()),
-                Err(Failure::Exhausted(exhausted)) => Failure::Exhausted(exhausted),
-                Err(_) => Failure::Contradicted(contradiction),
+                Err(failure) => failure,
             },
             Err(failure) => failure,
         };
