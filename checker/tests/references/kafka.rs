@@ -84,7 +84,8 @@ fn fits(calls: &[Call], logs: &Logs) -> bool {
             .flatten()
             .any(|it| it.0 == key && offsets.contains(&it.1))
     };
-    // The calls can commit in an order in which each follows those whose records it polled.
+    // The calls can commit in an order in which each follows those whose records it polled, and those
+    // that ended before it began.
     let mut committed = Vec::new();
     for _ in calls {
         let is_sent = |&(key, offset, value): &_, by: usize| {
@@ -94,7 +95,13 @@ fn fits(calls: &[Call], logs: &Logs) -> bool {
                     && calls[sender].invoked < calls[by].ended()
             })
         };
+        let follows_earlier = |at: usize| {
+            let mut earlier =
+                (0..calls.len()).filter(|&other| calls[other].ended() < calls[at].invoked);
+            earlier.all(|other| committed.contains(&other))
+        };
         committed = (0..calls.len())
+            .filter(|&at| follows_earlier(at))
             .filter(|&at| polled[at].iter().all(|it| is_sent(it, at)))
             .collect();
     }

@@ -463,6 +463,11 @@ impl<'a> Log<'a> {
         self.sends.get(value).copied()
     }
 
+    /// The sender of each record, in the order of the offsets.
+    pub(super) fn senders(&self) -> impl Iterator<Item = Entry<'a>> {
+        self.at.values().filter_map(|(value, _)| self.sender(value))
+    }
+
     /// The offset of a value, with the operation that showed it first.
     pub(super) fn offset_of(&self, value: &Value) -> Option<(i64, Entry<'a>)> {
         self.offsets.get(value).copied()

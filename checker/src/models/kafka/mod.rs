@@ -9,8 +9,9 @@
 //! An operation that did not succeed proves something too. The records that it polled were in the
 //! log. If it timed out and one of its records was polled, it has committed, with all its records.
 //!
-//! Kafka does not isolate the writes of transactions from each other, so the only cycles that are
-//! checked are those of reads: transactions that polled each other's records (G1c).
+//! Transactions must not have polled each other's records (G1c). See [`dependencies`] for other cycles.
+
+mod dependencies;
 
 use std::collections::BTreeMap;
 
@@ -19,7 +20,6 @@ use serde_json::{Value, json};
 
 use super::log::{ABORTED_READ, DUPLICATE, GARBAGE_READ, INCONSISTENT_OFFSET, LOST, Log, RECORDS};
 use super::{Finding, Model, Operation};
-use crate::cycles;
 use crate::history::entry::Entry;
 use crate::history::{Outcome, name};
 use crate::model::operation::{Format, IGNORED, is_list_of, list};
@@ -53,6 +53,12 @@ pub const MODEL: Model = Model {
         ),
         Finding::violation("G1c", "each of {transactions} transactions polled a record of the one before it, in a cycle")
             .plural("cycles of reads"),
+        Finding::violation(
+            "G1c-realtime",
+            "each of {transactions} operations polled a record of the one before it, or began after that \
+             one had ended, in a cycle",
+        )
+        .plural("cycles of reads and real time"),
         Finding::at_the_end(
             "partial-commit",
             "value {value} was never polled, although another record of its transaction was, and so \
@@ -147,6 +153,13 @@ impl<'a> Transaction<'a> {
     fn polls(&self) -> impl Iterator<Item = &Access> {
         self.accesses.iter().filter(|it| !it.is_send)
     }
+
+    /// True if it commits a record together with a poll or another record. Every cycle needs such an operation.
+    fn may_close_a_cycle(&self) -> bool {
+        let sends = self.sends().count();
+        let has_polls = self.accesses.len() > sends;
+        (sends > 0 && has_polls) || (sends > 1 && self.entry.f == "txn")
+    }
 }
 
 /// The records in a list of steps. In results, a send may have an offset.
@@ -188,14 +201,15 @@ fn log_of<'a, 'b>(tally: &mut Tally, logs: &'b mut Logs<'a>, access: &Access) ->
 
 fn check_logs(tally: &mut Tally, entries: &[Entry]) {
     let mut logs = Logs::new();
-    // Those of unknown outcome that send, and all that both send and poll.
-    let (mut timed_out, mut mixed) = (Vec::new(), Vec::new());
+    let mut timed_out = Vec::new();
+    let mut may_have_cycles = false;
     for &entry in entries {
         let txn = Transaction::new(tally, entry);
         for send in txn.sends() {
             let offset = send.offset.filter(|_| entry.is_ok());
             log_of(tally, &mut logs, send).send(tally, offset, send.value.clone(), txn.entry);
         }
+        may_have_cycles |= txn.may_close_a_cycle();
         if entry.outcome == Outcome::Info && txn.sends().next().is_some() {
             timed_out.push(txn);
         }
@@ -207,9 +221,6 @@ fn check_logs(tally: &mut Tally, entries: &[Entry]) {
             if let Some(offset) = poll.offset {
                 log.poll(tally, offset, &poll.value, txn.entry);
             }
-        }
-        if entry.may_have_happened() && txn.sends().next().and(txn.polls().next()).is_some() {
-            mixed.push(txn);
         }
     }
     for txn in &timed_out {
@@ -225,7 +236,9 @@ fn check_logs(tally: &mut Tally, entries: &[Entry]) {
         let txn = Transaction::new(tally, entry);
         client.advance(tally, &logs, txn);
     }
-    check_read_cycles(tally, &logs, &mixed);
+    if may_have_cycles {
+        dependencies::check(tally, &logs, entries);
+    }
     tally.report.figures.keys = logs.len() as u64;
 }
 
@@ -258,27 +271,6 @@ fn check_timed_out<'a>(tally: &mut Tally, logs: &mut Logs<'a>, txn: &Transaction
                  record of its transaction"
             ));
         }
-    }
-}
-
-/// A transaction that polled a record of another one committed after it.
-fn check_read_cycles(tally: &mut Tally, logs: &Logs, txns: &[Transaction]) {
-    let mut edges = Vec::new();
-    for (reader, txn) in txns.iter().enumerate() {
-        let senders = txn
-            .polls()
-            .filter_map(|poll| logs[&poll.key].sender(&poll.value));
-        let number = |it: Entry| {
-            txns.binary_search_by_key(&it.invoked, |it| it.entry.invoked)
-                .ok()
-        };
-        let writers = senders.filter_map(number).filter(|&it| it != reader);
-        edges.extend(writers.map(|writer| (writer, reader)));
-    }
-    tally.key = Value::Null;
-    for cycle in cycles::find(txns.len(), &edges) {
-        let proof: Vec<Entry> = cycle.iter().map(|&it| txns[it].entry).collect();
-        tally.found_some("G1c", &proof, || json!({"transactions": proof.len()}));
     }
 }
 
