@@ -9,6 +9,7 @@ use std::cell::OnceCell;
 use hashbrown::HashMap;
 use serde_json::Value;
 
+use crate::budget::interrupt::{self, Interrupt};
 use crate::glossary;
 use crate::history::entry::{Entry, entries};
 use crate::history::mapping::accesses::may_have_held;
@@ -30,6 +31,7 @@ pub(crate) const ABORTED_READ: Finding = Finding::violation(
 
 /// Runs a check on the operations of each key, or on all of them when there is only one object.
 /// Operations that the model does not understand are left out, and the verdict is then unknown.
+/// So it is if the time runs out.
 ///
 /// # Errors
 /// If the history is malformed.
@@ -38,8 +40,10 @@ pub(crate) fn check_keys(
     options: &Options,
     check: fn(&mut Tally, &[Entry]),
 ) -> Result<Report, String> {
-    let mut entries = entries(history)?;
+    let interrupt = Interrupt::new(&options.budget);
+    let entries = entries(history)?;
     let mut tally = Tally {
+        interrupt,
         history,
         options,
         key: Value::Null,
@@ -51,23 +55,43 @@ pub(crate) fn check_keys(
     };
     tally.report.figures.ops = entries.len() as u64;
     let mut survey = Survey::new(history, options.model);
-    entries.retain(|entry| survey.understands(entry));
-    let objects = if options.by_key {
+    if let Err(exhausted) =
+        interrupt::catch(|| check_understood(&mut tally, &mut survey, entries, check))
+    {
+        return Ok(Report {
+            figures: tally.report.figures,
+            ..Report::unknown(options.model.name, exhausted)
+        });
+    }
+    if let Some(reason) = tally.unusable {
+        return Err(reason);
+    }
+    Ok(survey.apply(tally.finish()))
+}
+
+fn check_understood(
+    tally: &mut Tally,
+    survey: &mut Survey,
+    mut entries: Vec<Entry>,
+    check: fn(&mut Tally, &[Entry]),
+) {
+    entries.retain(|entry| {
+        tally.count_work(entry.answer);
+        survey.understands(entry)
+    });
+    let by_key = tally.options.by_key;
+    let objects = if by_key {
         group_by_key(entries)
     } else {
         vec![entries]
     };
     tally.report.figures.keys = objects.len() as u64;
     for entries in &objects {
-        if options.by_key {
+        if by_key {
             tally.key = tally.value(entries[0].key);
         }
-        check(&mut tally, entries);
+        check(tally, entries);
     }
-    if let Some(reason) = tally.unusable {
-        return Err(reason);
-    }
-    Ok(survey.apply(tally.finish()))
 }
 
 /// The operations of each key, in the order in which the keys first occur.
@@ -123,6 +147,7 @@ impl<'a, N: Copy + Ord> Greatest<'a, N> {
 pub(crate) struct Tally<'a> {
     pub(crate) history: &'a History,
     pub(crate) options: &'a Options,
+    pub(crate) interrupt: Interrupt,
     /// The key that findings are about, or null.
     pub(crate) key: Value,
     initial: Initial<'a>,
@@ -269,11 +294,19 @@ impl<'a> Tally<'a> {
     }
 
     pub(crate) fn value(&self, id: ValueId) -> Value {
+        self.count_work(id);
         self.history.values().value(id)
+    }
+
+    /// Ends the check if its time has run out.
+    fn count_work(&self, id: ValueId) {
+        let text = self.history.values().json_bytes(id);
+        self.interrupt.count(text.map_or(0, <[u8]>::len));
     }
 
     /// The integer of an id; none for other values.
     pub(crate) fn integer(&self, id: ValueId) -> Option<i64> {
+        self.count_work(id);
         id.small_integer().or_else(|| self.value(id).as_i64())
     }
 

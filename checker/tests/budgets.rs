@@ -5,11 +5,13 @@ use std::time::Duration;
 use ordeal_checker::history::generate::{Object, Recipe, generate};
 use ordeal_checker::history::{History, Op, Type};
 use ordeal_checker::models::{counter, list_append, queue, rw_register};
-use ordeal_checker::{Budget, Model, Options, Report, Verdict, check};
+use ordeal_checker::{Budget, Model, Options, Report, Verdict, check, models};
 use serde_json::{Value, json};
 
 use crate::examples::history;
 use crate::generated::{LISTS, transactions};
+use crate::read_text;
+use crate::services::{self, Plan, WrongAnswers};
 
 /// Asserts that the verdict is unknown without time, and also with this little memory. `during`
 /// is the end of the reason.
@@ -30,6 +32,28 @@ fn assert_runs_out(recipe: &Recipe, model: Model, memory_bytes: u64, during: &st
 #[test]
 fn an_exhausted_budget_makes_the_verdict_unknown() {
     assert_runs_out(&transactions(LISTS, 100, 1), list_append::MODEL, 1_000, "");
+}
+
+#[test]
+fn every_model_stops_when_its_time_has_run_out() {
+    for &model in models::ALL {
+        let history = read_text(&services::jsonl(Plan {
+            model,
+            operations: 10_000,
+            clients: 5,
+            keys: 1,
+            unknown: 0.0,
+            wrong_answers: WrongAnswers::None,
+            seed: 0,
+        }));
+        let mut options = Options::new(model);
+        options.budget.time = Duration::ZERO;
+        let reason = check(&history, &options).reason;
+        let has_stopped = reason
+            .as_ref()
+            .is_some_and(|it| it.contains("the time budget ran out"));
+        assert!(has_stopped, "{model}: {reason:?}");
+    }
 }
 
 #[test]

@@ -27,6 +27,7 @@ mod proofs;
 mod random;
 mod recorded;
 mod references;
+mod services;
 mod slow_corners;
 mod styles;
 

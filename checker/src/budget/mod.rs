@@ -4,6 +4,7 @@
 //! steps and memory with a [`Meter`], which charges the tracker. Both return [`Exhausted`] when the
 //! engine must stop.
 
+pub(crate) mod interrupt;
 mod process_memory;
 
 use std::error::Error;

@@ -315,7 +315,10 @@ struct Replay<'a> {
 
 impl<'a> Replay<'a> {
     fn run(&self, tally: &mut Tally) {
-        let budget = BudgetTracker::new(&tally.options.budget).with_growth_limit();
+        let time_left = tally.interrupt.tracker.time_left();
+        let budget = BudgetTracker::new(&tally.options.budget)
+            .with_growth_limit()
+            .with_timeout(time_left);
         let failure = match self.search(tally, &budget, Leases::Last) {
             Ok(()) => return,
             // An expiry may explain this contradiction, so only the second search can prove a violation.
