@@ -1,11 +1,13 @@
 //! Linearizable registers that are read and written together.
 
+use std::borrow::Cow;
 use std::time::Instant;
 
 use hashbrown::HashSet;
 use serde_json::Value;
 
 use super::{Model, Operation, Setting, rw_register};
+use crate::budget::BudgetTracker;
 use crate::history::{History, Process, Type};
 use crate::linearizability;
 use crate::model::InitialHint;
@@ -50,6 +52,9 @@ fn check(history: &History, options: &Options) -> Result<Report, String> {
     let registers = registers(&options.initial);
     let report =
         linearizability::check_objects(&registers, history, &options.remaining_since(started))?;
+    if report.verdict == Verdict::Unknown && started.elapsed() >= options.budget.time {
+        return Ok(report);
+    }
     Ok(Survey::of(history, MODEL)?.apply(report))
 }
 
@@ -59,13 +64,15 @@ fn as_transactions(history: &History, options: &Options) -> Option<Report> {
     if history.len() < LONG_OPS || options.certify || repeats_values(history) {
         return None;
     }
-    let renamed = with_short_steps(history)?;
+    let tracker = BudgetTracker::new(&options.budget);
+    let renamed = with_short_steps(history, &tracker)?;
     let mut options = options.with_model(rw_register::MODEL);
     options.transactions = Expect {
         level: Level::StrictSerializable,
         ..Expect::default()
     };
-    options.budget.time /= 2;
+    // A quarter is left for the search.
+    options.budget.time = tracker.time_left() / 4 * 3;
 
     let mut report = transactions::check(&renamed, &options, Data::Registers);
     match report.verdict {
@@ -94,10 +101,13 @@ fn repeats_values(history: &History) -> bool {
     })
 }
 
-/// The history with the steps `r` and `w`. None if it has anything but such transactions.
-fn with_short_steps(history: &History) -> Option<History> {
-    let mut renamed = history.derived();
+/// The history with the steps `r` and `w`. None if it has anything but such transactions, or if the time runs out.
+fn with_short_steps<'a>(history: &'a History, tracker: &BudgetTracker) -> Option<Cow<'a, History>> {
+    let mut renamed = None;
     for (row, op) in history.rows().enumerate() {
+        if tracker.check_round(row as u32).is_err() {
+            return None;
+        }
         if op.process == Process::Nemesis
             || (op.value.is_null() && matches!(op.type_, Type::Fail | Type::Info))
         {
@@ -105,15 +115,21 @@ fn with_short_steps(history: &History) -> Option<History> {
         }
         let mut steps = history.value_at(row);
         (op.f == "txn" && STEPS.accepts(&steps)).then_some(())?;
+        let mut has_long_name = false;
         for step in steps.as_array_mut()? {
             let Value::String(name) = step.get_mut(0)? else {
                 return None;
             };
+            has_long_name |= name.len() > 1;
             name.truncate(1);
         }
-        renamed.replace_value(row, &steps);
+        if has_long_name {
+            renamed
+                .get_or_insert_with(|| history.derived())
+                .replace_value(row, &steps);
+        }
     }
-    Some(renamed)
+    Some(renamed.map_or(Cow::Borrowed(history), Cow::Owned))
 }
 
 fn registers(initial: &Value) -> MultiRegister {
