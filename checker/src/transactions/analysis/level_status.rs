@@ -84,6 +84,7 @@ impl Analysis {
         let mut violated = kinds
             .flat_map(|kind| kind.weakest_violated(self.data))
             .chain(&self.facts.violated)
+            .chain(&self.refuted)
             .filter(|&&it| self.strongest.implies(it));
         let is_replayed = self.facts.replayed.iter().any(|it| it.implies(level));
         let is_derived = || !self.is_partial && self.facts.holds(level, &self.unfinished_searches);

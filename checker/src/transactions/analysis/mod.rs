@@ -229,6 +229,8 @@ fn analyze_registers(
                 analysis.add_proof(goal.level, events);
                 return Ok(());
             }
+            // The verdict stands if the budget runs out later, and no further search is needed for it.
+            Ok(SearchResult::Refuted) => analysis.refuted.push(goal.level),
             result => strongest = result.ok(),
         }
     }
