@@ -31,7 +31,7 @@ const TXNS_MAX: usize = 100;
 const TXNS_FEW: usize = 6;
 
 /// A history with this many transactions is first divided into so many stretches.
-const TXNS_MANY: usize = 20_000;
+pub(super) const TXNS_MANY: usize = 2_000;
 const STRETCHES: usize = 16;
 
 /// The limit for trying all orders, in events.
@@ -70,9 +70,11 @@ pub(crate) struct CoreTxn {
 }
 
 /// Minimizes a history that violates the level of the goal. Returns the reason if that fails.
+/// `suspects` are the transactions of a long anomaly, if one is known.
 pub(crate) fn minimize(
     history: &History,
     table: &Table,
+    suspects: &[u32],
     goal: Goal,
     budget: &BudgetTracker,
 ) -> Result<Core, String> {
@@ -98,9 +100,8 @@ pub(crate) fn minimize(
         ambiguous: HashSet::new(),
         ignored: HashSet::new(),
     };
-    minimizer.reproduce()?;
-    let mut txns =
-        minimizer.remove_txns(minimizer.violating_prefix(&minimizer.violating_stretch()));
+    let part = minimizer.violating_part(suspects)?;
+    let mut txns = minimizer.remove_txns(minimizer.violating_prefix(&part));
     if !minimizer.ambiguous.is_empty() {
         txns = minimizer.remove_ambiguous_reads(txns);
         txns = minimizer.remove_txns(txns);
@@ -146,6 +147,29 @@ struct Minimizer<'a> {
 }
 
 impl Minimizer<'_> {
+    /// A stretch of the history that violates the level by itself, or else all of it. Most violations are
+    /// local, and to search a stretch is far cheaper.
+    fn violating_part(&mut self, suspects: &[u32]) -> Result<Vec<CoreTxn>, String> {
+        // A stretch needs to know which ambiguous reads count.
+        let is_ambiguous = self.table.ambiguous().is_some();
+        if is_ambiguous {
+            self.reproduce()?;
+        }
+
+        let all = self.all();
+        let stretch = self.stretch_of(&all, suspects);
+        let Some(mut stretch) = stretch.or_else(|| self.violating_stretch(&all)) else {
+            if !is_ambiguous {
+                self.reproduce()?;
+            }
+            return Ok(all);
+        };
+        while let Some(shorter) = self.violating_stretch(&stretch) {
+            stretch = shorter;
+        }
+        Ok(stretch)
+    }
+
     /// Finds out whether the violation needs ambiguous reads, and how much effort shows it.
     fn reproduce(&mut self) -> Result<(), String> {
         let table = self.table;
@@ -289,26 +313,34 @@ impl Minimizer<'_> {
         ends
     }
 
-    /// The first stretch of a long history that violates the level by itself, or else the whole history. Most
-    /// violations are local, and to bisect a stretch is far cheaper.
-    fn violating_stretch(&self) -> Vec<CoreTxn> {
-        let all = self.all();
-        let ends = self.ends(&all);
+    /// The stretch of a long history in which the suspects ran, if it violates the level.
+    fn stretch_of(&self, txns: &[CoreTxn], suspects: &[u32]) -> Option<Vec<CoreTxn>> {
+        if txns.len() < TXNS_MANY {
+            return None;
+        }
+        let ends = suspects.iter().map(|&txn| self.table.completed(txn));
+        let ends = ends.filter(|&row| row != NEVER);
+        let stretch = self.ended_in(txns, ends.clone().min()?..=ends.max()?);
+        (self.violates(&stretch) == Ok(true)).then_some(stretch)
+    }
+
+    /// The first stretch of many transactions that violates the level.
+    fn violating_stretch(&self, txns: &[CoreTxn]) -> Option<Vec<CoreTxn>> {
+        let ends = self.ends(txns);
         if ends.len() < TXNS_MANY {
-            return all;
+            return None;
         }
 
         // Each stretch overlaps the next by an eighth.
         let stride = ends.len() / STRETCHES;
-        let mut stretches = (0..ends.len()).step_by(stride).map(|first| {
-            let last = (first + stride + stride / 8).min(ends.len() - 1);
-            self.ended_in(&all, ends[first]..=ends[last])
-        });
-        let violating =
-            stretches.find(|it| self.budget.check().is_err() || self.violates(it) == Ok(true));
-        violating
-            .filter(|_| self.budget.check().is_ok())
-            .unwrap_or(all)
+        let firsts = (0..ends.len()).step_by(stride);
+        let mut stretches = firsts
+            .take_while(|_| self.budget.check().is_ok())
+            .map(|first| {
+                let last = (first + stride + stride / 8).min(ends.len() - 1);
+                self.ended_in(txns, ends[first]..=ends[last])
+            });
+        stretches.find(|stretch| self.violates(stretch) == Ok(true))
     }
 
     /// The shortest prefix of some transactions that violates the level.

@@ -28,7 +28,7 @@ use crate::model::options::{Expect, Level, Options};
 use crate::report::{self, Report, Verdict};
 use crate::sort::Sort;
 use explain::{explain, explain_core, explain_lost};
-use minimize::{AmbiguousRead, Core, minimize};
+use minimize::{AmbiguousRead, Core, TXNS_MANY, minimize};
 
 /// Checks a history of transactions. Operations whose function is not `txn` are ignored.
 pub(crate) fn check(history: &History, options: &Options, data: Data) -> Report {
@@ -352,17 +352,7 @@ impl Reporter<'_> {
         if anomalies.any(|it| violates(it, goal.level) && it.ops.len() <= OPS_MAX) {
             return false;
         }
-        let refuted = analysis
-            .refuted
-            .iter()
-            .filter(|it| goal.level.implies(**it))
-            .min();
-        let goal = Goal {
-            level: refuted.copied().unwrap_or(goal.level),
-            ..goal
-        };
-        let core = budget.hold(self.table.memory()).map_err(String::from);
-        let core = core.and_then(|_table| minimize(self.history, self.table, goal, budget));
+        let core = self.smallest_core(analysis, goal, budget);
         match &core {
             Ok(core) => {
                 let txns: Vec<u32> = core.txns.iter().map(|it| it.txn).collect();
@@ -376,6 +366,40 @@ impl Reporter<'_> {
             Err(_) => {}
         }
         core.is_ok()
+    }
+
+    /// The weakest level that was refuted says the most. The requested one is taken if that has no short
+    /// proof, or if the history is long: with more order to rely on, it is searched far sooner.
+    fn smallest_core(
+        &self,
+        analysis: &Analysis,
+        goal: Goal,
+        budget: &BudgetTracker,
+    ) -> Result<Core, String> {
+        const TXNS_MAX: usize = 10;
+        let _table = budget.hold(self.table.memory())?;
+        let core_at = |level: Level| {
+            let examples = smallest_examples(analysis, level);
+            let suspects = examples
+                .first()
+                .map_or(Vec::new(), |it| it.evidence.transactions());
+            minimize(
+                self.history,
+                self.table,
+                &suspects,
+                Goal { level, ..goal },
+                budget,
+            )
+        };
+
+        let refuted = analysis.refuted.iter().copied();
+        let weaker = refuted.filter(|&level| level != goal.level && goal.level.implies(level));
+        let weakest = weaker.min().filter(|_| self.table.len() < TXNS_MANY);
+        match weakest.map(core_at) {
+            Some(Ok(core)) if core.txns.len() <= TXNS_MAX => Ok(core),
+            Some(other) => core_at(goal.level).or(other),
+            None => core_at(goal.level),
+        }
     }
 
     /// The operations of transactions, in order of time.
