@@ -20,13 +20,19 @@ use crate::report::{Anomaly, Report, Verdict};
 /// The search is given up after this time. The last answer of the proof is then blamed.
 const TIME_MAX: Duration = Duration::from_secs(5);
 
-/// In a longer history, a stale read is blamed without a search for an earlier violation.
-const STALE_ROWS_MAX: usize = 50_000;
+/// In a longer history, a stale read is blamed without a search for an earlier violation. So is the last
+/// answer of an anomaly, if each step of that search would check all keys again.
+const SEARCHED_ROWS_MAX: usize = 50_000;
+
+/// A proof is not replaced by a longer one that has more ops than this.
+const PROOF_OPS_MAX: usize = 20;
 
 /// Notes the culprit in a report. A proof of linearizability that goes on after it is replaced.
 pub(super) fn find(history: &History, options: &Options, report: &mut Report) {
     let cause = &report.details["cause"]["name"];
-    let is_named = cause == LOST_WRITE || (cause == STALE_READ && history.len() > STALE_ROWS_MAX);
+    let spans_keys = !report.anomalies.is_empty() && !options.by_key;
+    let is_costly = history.len() > SEARCHED_ROWS_MAX && (cause == STALE_READ || spans_keys);
+    let is_named = cause == LOST_WRITE || is_costly;
     if options.explain
         && !is_named
         && !options.model.has_levels()
@@ -89,7 +95,9 @@ fn search(history: &History, options: &Options, report: &mut Report) -> Option<u
         // A prefix cannot show that a write is never seen again.
         let is_of_the_end =
             cause["name"] == LOST_WRITE || cause[linearizability::COUNTS_LATER_READS] == true;
-        if shorter.verdict == Verdict::Invalid && !is_of_the_end {
+        let is_short =
+            shorter.counterexample.len() <= PROOF_OPS_MAX.max(report.counterexample.len());
+        if shorter.verdict == Verdict::Invalid && !is_of_the_end && is_short {
             linearizability::replace_proof(report, shorter);
         }
     }
