@@ -42,6 +42,8 @@ pub(crate) struct Contradiction {
     pub(crate) lost: Option<u32>,
     /// Its name in the [`glossary`](crate::glossary), if the fast path knows it.
     pub(crate) name: Option<&'static str>,
+    /// The operation that makes those before it irrelevant. See [`shrink`](super::shrink).
+    pub(crate) cut: Option<u32>,
 }
 
 impl Contradiction {

@@ -71,7 +71,10 @@ impl Proof {
                     shrink::take_earliest_read(space, operations, &mut core);
                     shrink::end_at_first_violation(space, &mut core, &mut Vec::new(), tracker);
                 }
-                (core, None)
+                (
+                    core,
+                    contradiction.cut.map(|number| operations[number as usize]),
+                )
             }
             // The rest of the budget is for the confirmation, and for counting stale reads.
             Evidence::Near(near) => {

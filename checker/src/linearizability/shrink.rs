@@ -43,7 +43,8 @@ const UNCUT_MAX: usize = 200;
 /// The operations that remain, each with its number. Those that were weakened have no return.
 pub(crate) type Core = Vec<(u32, TimedOp)>;
 
-/// Reduces a history, starting from the operations in `near`.
+/// The minimal proof without a cut, for tests of [`halve`].
+#[cfg(test)]
 pub(crate) fn shrink(
     space: &mut dyn StateSpace,
     operations: &[TimedOp],
@@ -54,7 +55,8 @@ pub(crate) fn shrink(
     halve(space, core, None, tracker)
 }
 
-/// Like [`shrink`], but cuts a long proof. Also returns the operation at which it was cut.
+/// Reduces a history, starting from the operations in `near`. If a long proof was cut, also returns the
+/// operation at which it was.
 pub(crate) fn shrink_and_cut(
     space: &mut dyn StateSpace,
     operations: &[TimedOp],

@@ -173,6 +173,14 @@ impl StateSpace for RegisterStates<'_> {
         }
     }
 
+    fn resets(&self, class: u32) -> bool {
+        match self.actions[class as usize] {
+            Action::Write(_) => true,
+            Action::Cas(old, _) => old == self.initial,
+            Action::Read(_) | Action::Differs(_) => false,
+        }
+    }
+
     fn anomaly(&self, class: u32) -> Option<&'static str> {
         matches!(self.actions[class as usize], Action::Cas(..)).then_some("lost-update")
     }

@@ -300,6 +300,7 @@ impl<'a> Layout<'a> {
             reason: Some(reason),
             lost,
             name: None,
+            cut: None,
         }
     }
 

@@ -123,10 +123,8 @@ fn compare_fast_path<M: Specification + FastPath<M::Op>>(
                 _ => model.reduce(op, elements),
             });
             let mut space = NumberedStates::new(model, reduced.collect::<Vec<_>>());
-            assert!(
-                is_proof(&mut space, timed, &core, None),
-                "{contradiction:?}"
-            );
+            let cut = contradiction.cut.map(|number| timed[number as usize]);
+            assert!(is_proof(&mut space, timed, &core, cut), "{contradiction:?}");
         }
         Err(NoOrder::Invalid(Evidence::Near(near))) => {
             assert!(!expected && !near.is_empty(), "near {near:?}");

@@ -12,6 +12,11 @@
 //! took effect. So each read is pinned to one moment, the latest at which it takes effect for any
 //! element. If all elements are valid with these pins, the set is. If not, other pins may work, and
 //! the whole set has to be searched.
+//!
+//! That search would try the operations of unknown outcome on all elements at every step. So it first gets
+//! only those that the orders of the elements needed, each between its neighbours there.
+
+use std::time::Duration;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
@@ -21,8 +26,10 @@ use super::impossible_read;
 use crate::budget::{BudgetTracker, Meter};
 use crate::linearizability::evidence::Contradiction;
 use crate::linearizability::search;
-use crate::linearizability::shrink::shrink;
-use crate::linearizability::state_space::{Answer, RegisterStates, TimedOp};
+use crate::linearizability::shrink::shrink_and_cut;
+use crate::linearizability::state_space::{
+    Answer, NumberedStates, RegisterStates, StateSpace, TimedOp,
+};
 use crate::objects::register::{Action, NEVER, Operation};
 use crate::objects::set::{Set, SetOp};
 use crate::sort::Sort;
@@ -30,8 +37,11 @@ use crate::sort::Sort;
 const ABSENT: u32 = 0;
 const PRESENT: u32 = 1;
 
-/// The limit of the search for each element.
-const ELEMENT_STEPS: u64 = 100_000;
+/// The limit of each search is this many steps, and some for each of its operations.
+const STEPS: u64 = 100_000;
+const STEPS_PER_OPERATION: u64 = 20;
+/// The time for shortening a proof. With timeouts it may need all operations on its element.
+const PROOF_TIME: Duration = Duration::from_secs(1);
 /// The limit of the number of elements times the number of reads of the whole set.
 const ELEMENT_READS_MAX: usize = 4_000_000;
 
@@ -76,12 +86,22 @@ pub(super) fn decide(
         tracker: meter.tracker(),
     };
     let spans: Vec<Span> = operations.iter().map(|it| (it.invoke, it.ret)).collect();
-    let (mut placed, moments) = elements.place(&spans)?;
-    if !elements.reads.is_empty() {
-        placed = elements.place_with_pins(spans, &moments)?;
+    let orders = elements.place(&spans, PROOF_TIME)?;
+    let pinned = if elements.reads.is_empty() {
+        Ok(orders.placed)
+    } else {
+        elements.place_with_pins(spans, &orders.moments)
+    };
+    match pinned {
+        Ok(mut placed) => {
+            placed.order_by(|it| *it);
+            Ok(placed.into_iter().map(|(.., number)| number).collect())
+        }
+        Err(_) if operations.iter().any(TimedOp::is_open) => {
+            elements.search_with_timeouts(operations, ops, &orders.timeouts)
+        }
+        Err(undecided) => Err(undecided),
     }
-    placed.order_by(|it| *it);
-    Ok(placed.into_iter().map(|(.., number)| number).collect())
 }
 
 /// The positions of an invocation and a return.
@@ -90,6 +110,16 @@ type Span = (u32, u32);
 /// The moment at which an operation takes effect, the number of its element, its place in the order
 /// of that element, and its number. Sorting these gives the order of all operations.
 type Placed = (u32, usize, usize, u32);
+
+/// The orders of all elements, each found by itself.
+struct Orders {
+    /// All operations except for reads of the whole set.
+    placed: Vec<Placed>,
+    /// By operation: the latest moment at which it takes effect for any element.
+    moments: Vec<u32>,
+    /// The operations of unknown outcome that take effect, each with the time that its neighbours leave it.
+    timeouts: Vec<(u32, Span)>,
+}
 
 struct ByElement<'a> {
     set: &'a Set,
@@ -100,11 +130,18 @@ struct ByElement<'a> {
 }
 
 impl ByElement<'_> {
-    /// Finds an order for each element by itself. Returns all operations except for reads of the
-    /// whole set, and the latest moment at which each operation takes effect for any element.
-    fn place(&self, spans: &[Span]) -> Result<(Vec<Placed>, Vec<u32>), NoOrder> {
+    fn meter(&self, operations: &[TimedOp]) -> Meter<'_> {
+        Meter::new(
+            self.tracker,
+            STEPS + STEPS_PER_OPERATION * operations.len() as u64,
+        )
+    }
+
+    /// Finds an order for each element by itself. If one has none, its proof is shortened for `proof_time`.
+    fn place(&self, spans: &[Span], proof_time: Duration) -> Result<Orders, NoOrder> {
         let mut placed = Vec::with_capacity(spans.len());
         let mut moments = vec![0; spans.len()];
+        let mut timeouts = Vec::new();
         for (at, (element, actions)) in (1..).zip(&self.elements) {
             let reads = self.reads.iter().map(|&(number, read)| {
                 let is_present = read.binary_search(element).is_ok();
@@ -124,20 +161,31 @@ impl ByElement<'_> {
             };
             let register: Vec<Operation> = all.iter().map(operation).collect();
             let (mut space, timed) = RegisterStates::new(&register, ABSENT);
-            let mut meter = Meter::new(self.tracker, ELEMENT_STEPS);
-            let order = match search::search(&mut space, &timed, &mut meter)? {
+            let order = match search::search(&mut space, &timed, &mut self.meter(&timed))? {
                 Answer::Linearizable(order) => order,
                 Answer::Stuck(stuck) => {
-                    let core = shrink(&mut space, &timed, &[stuck], self.tracker);
-                    let operations = core.iter().map(|&(it, _)| all[it as usize].0);
-                    let proof = Contradiction::from(operations.collect::<Vec<_>>());
+                    let tracker = self.tracker.with_timeout(proof_time);
+                    let (core, cut) = shrink_and_cut(&mut space, &timed, &[stuck], &tracker);
+                    let number = |&(it, _): &(u32, TimedOp)| all[it as usize].0;
+                    let proof = Contradiction {
+                        operations: core.iter().map(number).collect(),
+                        cut: core.iter().find(|(_, it)| Some(*it) == cut).map(number),
+                        ..Contradiction::default()
+                    };
                     return Err(proof.about(vec![self.set.members.value(*element)]).into());
                 }
             };
             let mut moment = 0;
-            for (place, it) in order.into_iter().enumerate() {
+            for (place, &it) in order.iter().enumerate() {
                 let (number, _, reads_all) = all[it as usize];
                 moment = moment.max(spans[number as usize].0);
+                if timed[it as usize].is_open() {
+                    let mut returns = order[place..]
+                        .iter()
+                        .map(|&later| timed[later as usize].ret);
+                    let deadline = returns.find(|&ret| ret != NEVER);
+                    timeouts.push((number, (moment, deadline.unwrap_or(NEVER))));
+                }
                 let latest = &mut moments[number as usize];
                 *latest = moment.max(*latest);
                 if !reads_all {
@@ -145,7 +193,37 @@ impl ByElement<'_> {
                 }
             }
         }
-        Ok((placed, moments))
+        Ok(Orders {
+            placed,
+            moments,
+            timeouts,
+        })
+    }
+
+    /// Searches the whole set, as if these operations of unknown outcome had succeeded in these times,
+    /// and the others had failed. That only adds constraints, so a failure proves nothing.
+    fn search_with_timeouts(
+        &self,
+        operations: &[TimedOp],
+        ops: &[SetOp],
+        timeouts: &[(u32, Span)],
+    ) -> Outcome {
+        let known = (0..)
+            .zip(operations.iter().copied())
+            .filter(|(_, it)| !it.is_open());
+        let assumed = timeouts.iter().map(|&(number, (invoke, ret))| {
+            let class = operations[number as usize].class;
+            (number, TimedOp { invoke, ret, class })
+        });
+        let mut all: Vec<(u32, TimedOp)> = known.chain(assumed).collect();
+        all.order_by_number(|(_, it)| it.invoke);
+
+        let timed: Vec<TimedOp> = all.iter().map(|&(_, it)| it).collect();
+        let mut space = NumberedStates::new(self.set, ops);
+        match search::search::<dyn StateSpace>(&mut space, &timed, &mut self.meter(&timed))? {
+            Answer::Linearizable(order) => Ok(order.iter().map(|&it| all[it as usize].0).collect()),
+            Answer::Stuck(_) => Err(NoOrder::Undecided),
+        }
     }
 
     /// Pins each read of the whole set to one moment, and finds an order for each element again.
@@ -180,8 +258,10 @@ impl ByElement<'_> {
                 placed.push((start, 0, 0, number));
             }
         }
-        let (others, _) = self.place(&spans).map_err(|_| NoOrder::Undecided)?;
-        placed.extend(others);
+        let others = self
+            .place(&spans, Duration::ZERO)
+            .map_err(|_| NoOrder::Undecided)?;
+        placed.extend(others.placed);
         Ok(placed)
     }
 }
