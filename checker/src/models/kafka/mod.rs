@@ -14,6 +14,7 @@
 mod dependencies;
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use hashbrown::HashMap;
 use serde_json::{Value, json};
@@ -21,7 +22,7 @@ use serde_json::{Value, json};
 use super::log::{ABORTED_READ, DUPLICATE, GARBAGE_READ, INCONSISTENT_OFFSET, LOST, Log, RECORDS};
 use super::{Finding, Model, Operation};
 use crate::history::entry::Entry;
-use crate::history::{Outcome, name};
+use crate::history::{History, Outcome, name};
 use crate::model::operation::{Format, IGNORED, is_list_of, list};
 use crate::one_pass::{Tally, check_keys};
 
@@ -100,10 +101,13 @@ fn is_step(step: &Value) -> bool {
     }
 }
 
+/// The name of a log. All records of a poll share it.
+type Key = Rc<str>;
+
 /// A record that was sent or polled.
 struct Access {
     is_send: bool,
-    key: String,
+    key: Key,
     offset: Option<i64>,
     value: Value,
 }
@@ -179,11 +183,12 @@ fn accesses_in(steps: &Value, are_results: bool) -> Vec<Access> {
     };
     for step in list(steps) {
         if step[0] == "send" {
-            push(true, name(step[1].clone()), &step[2]);
+            push(true, name(step[1].clone()).into(), &step[2]);
         } else if let Some(logs) = step[1].as_object().filter(|_| step[0] == "poll") {
             for (key, records) in logs {
+                let key = Key::from(key.as_str());
                 for record in list(records) {
-                    push(false, key.clone(), record);
+                    push(false, Rc::clone(&key), record);
                 }
             }
         }
@@ -191,19 +196,35 @@ fn accesses_in(steps: &Value, are_results: bool) -> Vec<Access> {
     accesses
 }
 
-type Logs<'a> = BTreeMap<String, Log<'a>>;
+type Logs<'a> = BTreeMap<Key, Log<'a>>;
+
+/// Sets the log that findings are about. It rarely changes from one record to the next.
+fn set_key(tally: &mut Tally, key: &str) {
+    if tally.key != key {
+        tally.key = key.into();
+    }
+}
 
 /// The log of a record, which findings are then about.
 fn log_of<'a, 'b>(tally: &mut Tally, logs: &'b mut Logs<'a>, access: &Access) -> &'b mut Log<'a> {
-    tally.key = access.key.as_str().into();
+    set_key(tally, &access.key);
     logs.entry(access.key.clone()).or_default()
 }
 
+/// False if an operation succeeded without a step of this name, given as JSON. This saves parsing its answer.
+fn may_have_step(history: &History, entry: &Entry, name: &str) -> bool {
+    !entry.is_ok() || history.values().json(entry.answer).contains(name)
+}
+
 fn check_logs(tally: &mut Tally, entries: &[Entry]) {
+    let history = tally.history;
     let mut logs = Logs::new();
     let mut timed_out = Vec::new();
     let mut may_have_cycles = false;
-    for &entry in entries {
+    for &entry in entries
+        .iter()
+        .filter(|entry| may_have_step(history, entry, r#""send""#))
+    {
         let txn = Transaction::new(tally, entry);
         for send in txn.sends() {
             let offset = send.offset.filter(|_| entry.is_ok());
@@ -214,7 +235,10 @@ fn check_logs(tally: &mut Tally, entries: &[Entry]) {
             timed_out.push(txn);
         }
     }
-    for &entry in entries {
+    for &entry in entries
+        .iter()
+        .filter(|entry| may_have_step(history, entry, r#""poll""#))
+    {
         let txn = Transaction::new(tally, entry);
         for poll in txn.polls() {
             let log = log_of(tally, &mut logs, poll);
@@ -227,7 +251,7 @@ fn check_logs(tally: &mut Tally, entries: &[Entry]) {
         check_timed_out(tally, &mut logs, txn);
     }
     for (key, log) in &logs {
-        tally.key = key.as_str().into();
+        set_key(tally, key);
         log.check_lost(tally);
     }
     let mut clients: HashMap<u32, Client> = HashMap::new();
@@ -277,8 +301,8 @@ fn check_timed_out<'a>(tally: &mut Tally, logs: &mut Logs<'a>, txn: &Transaction
 /// The last offset that a client has sent to each log, and polled from it.
 #[derive(Default)]
 struct Client<'a> {
-    sent: HashMap<String, (i64, Entry<'a>)>,
-    polled: HashMap<String, (i64, Entry<'a>)>,
+    sent: HashMap<Key, (i64, Entry<'a>)>,
+    polled: HashMap<Key, (i64, Entry<'a>)>,
     is_subscribed: bool,
     /// The row of the last `assign`, which may seek to the beginning.
     assigned: u32,
@@ -294,7 +318,10 @@ impl<'a> Client<'a> {
             "subscribe" => self.is_subscribed |= entry.may_have_happened(),
             "assign" if entry.is_ok() => {
                 let keys = tally.value(entry.argument);
-                let keys: Vec<String> = list(&keys).iter().cloned().map(name).collect();
+                let keys: Vec<Key> = list(&keys)
+                    .iter()
+                    .map(|key| name(key.clone()).into())
+                    .collect();
                 self.polled.retain(|key, _| keys.contains(key));
                 (self.is_subscribed, self.assigned) = (false, entry.invoked);
             }
@@ -336,7 +363,7 @@ impl<'a> Client<'a> {
     }
 
     fn access(&mut self, tally: &mut Tally, log: &Log, access: Access, entry: Entry<'a>) {
-        tally.key = access.key.as_str().into();
+        set_key(tally, &access.key);
         let is_own = |send: Entry| send.invoked == entry.invoked;
         if !access.is_send && log.sender(&access.value).is_some_and(is_own) {
             let details = || json!({"value": access.value});

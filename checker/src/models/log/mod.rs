@@ -498,10 +498,9 @@ impl<'a> Log<'a> {
     /// An operation that shows a record above `low` and below `high`, which nobody began to remove
     /// before a row.
     pub(super) fn record_between(&self, low: i64, high: i64, row: u32) -> Option<Entry<'a>> {
-        let mut between = self
-            .at
-            .range(low.checked_add(1)?..)
-            .take_while(|it| *it.0 < high);
+        // Most offsets are consecutive, and need no lookup.
+        let first = low.checked_add(1).filter(|&first| first < high)?;
+        let mut between = self.at.range(first..high);
         let is_kept = |offset| self.removable.get(offset).is_none_or(|it| it.invoked > row);
         between
             .find(|it| is_kept(it.0))
