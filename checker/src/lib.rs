@@ -49,9 +49,12 @@ mod sort;
 pub mod transactions;
 
 pub use budget::Budget;
+#[doc(hidden)]
 pub use large::{Source, Task, check_mapped, check_source};
 pub use model::Model;
-pub use model::options::{Options, Uncertainty};
+pub use model::options::Options;
+#[doc(hidden)]
+pub use model::options::Uncertainty;
 pub use objects::{Effect, Observed, Specification};
 pub use report::{Anomaly, Figures, KeyReport, NotUnderstood, Report, Verdict};
 
@@ -116,6 +119,7 @@ pub fn check(history: &History, options: &Options) -> Report {
 /// assert!(draft.contains("gone: OPEN"));
 /// # Ok::<(), ordeal_checker::history::ReadError>(())
 /// ```
+#[doc(hidden)]
 pub fn draft_mapping(
     files: &[(String, Vec<u8>)],
     mapping: &Mapping,
@@ -134,6 +138,7 @@ pub fn draft_mapping(
 ///
 /// # Errors
 /// Those of [`draft_mapping`].
+#[doc(hidden)]
 pub fn draft_mapping_for(
     files: &[(String, Vec<u8>)],
     mapping: &Mapping,

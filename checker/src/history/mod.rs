@@ -27,10 +27,15 @@ pub(crate) use columns::{Extent, Marks, TimeUnit};
 pub use columns::{History, Row};
 use error::Unexpected;
 pub use error::{HistoryError, ReadError};
-pub use files::reader::{Format, ReadOptions, open, read, read_file, read_parts};
+pub use files::reader::{Format, ReadOptions, read, read_file};
+#[doc(hidden)]
+pub use files::reader::{open, read_parts};
+#[doc(hidden)]
 pub use files::segments;
 pub use files::writer::{Writer, write};
+#[doc(hidden)]
 pub use formats::jsonl;
+#[doc(hidden)]
 pub use mapping::Mapping;
 pub(crate) use op::NODE_FIELDS;
 pub use op::{Op, Process, Type};

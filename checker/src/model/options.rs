@@ -47,6 +47,7 @@ pub struct Options {
     /// The rules for bank accounts.
     pub bank: Bank,
     /// The uncertainty of the recorded times. By default, the order of the ops is exact.
+    #[doc(hidden)]
     pub uncertainty: Option<Uncertainty>,
 }
 

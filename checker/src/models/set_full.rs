@@ -104,6 +104,7 @@ const LASTING_WITHOUT_A_NODE: Duration = Duration::from_secs(30);
 
 /// True if a report has an acknowledged element that every node has missed for seconds. No read of
 /// an unfinished history proves a loss, but this is reason enough to begin the final reads.
+#[doc(hidden)]
 pub fn has_lasting_loss(report: &Report) -> bool {
     report.details["lasting_losses"].as_u64() > Some(0)
 }

@@ -8,6 +8,7 @@ mod objects;
 mod scheduler;
 
 pub use database::plants;
+#[doc(hidden)]
 pub use scheduler::{Scheduler, Turn};
 
 use super::columns::History;
