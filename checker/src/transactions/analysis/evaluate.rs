@@ -108,6 +108,12 @@ impl Evaluator<'_> {
         self.analysis.status(self.goal.level) == LevelStatus::Holds
     }
 
+    /// True if the levels that nobody has asked for would take many times as long as the verdict did.
+    fn is_long_and_violated(&self) -> bool {
+        self.history.table.len() >= LONG_HISTORY
+            && self.analysis.status(self.goal.level) == LevelStatus::Violated
+    }
+
     /// Finds smallest cycles of each shape. Where there is a cycle without real time and without
     /// the order of processes, cycles that use them add nothing.
     fn find_cycles(&mut self) -> Result<(), Exhausted> {
@@ -225,7 +231,8 @@ impl Evaluator<'_> {
         };
         visibility.check_atomic(&mut self.analysis.findings)?;
         self.analysis.facts.weak_levels_checked = true;
-        if self.goal_holds() {
+        let is_unasked = self.goal.level != Level::Causal && self.is_long_and_violated();
+        if self.goal_holds() || is_unasked {
             return Ok(());
         }
         self.analysis.facts.causal_checked =
@@ -249,9 +256,7 @@ impl Evaluator<'_> {
         }
         let mut levels = SEARCHABLE.to_vec();
         levels.retain(|&level| strongest.implies(level));
-        // In a long history, the levels that nobody has asked for would take many times as long as the verdict.
-        let is_violated = self.analysis.status(self.goal.level) == LevelStatus::Violated;
-        if is_violated && table.len() >= LONG_HISTORY {
+        if self.is_long_and_violated() {
             levels.retain(|&level| level == self.goal.level);
         }
         let mut effort = Effort::first(table);
