@@ -349,6 +349,8 @@ impl<'a> Meter<'a> {
         if bytes >= self.checked_at + CHECK_EVERY_BYTES {
             self.checked_at = bytes;
             self.tracker.check_growth_now()?;
+            // Steps that copy large states are so slow that counting them would miss the deadline.
+            self.tracker.check()?;
         }
         Ok(())
     }
