@@ -348,8 +348,12 @@ impl Reporter<'_> {
         report: &mut Report,
     ) -> bool {
         const OPS_MAX: usize = 16;
+        const SHOWN_OPS_MAX: usize = 20;
         let mut anomalies = report.anomalies.iter();
-        if anomalies.any(|it| violates(it, goal.level) && it.ops.len() <= OPS_MAX) {
+        // The proof is the anomaly of the weakest level, which may be longer than others.
+        if report.counterexample.len() <= SHOWN_OPS_MAX
+            && anomalies.any(|it| violates(it, goal.level) && it.ops.len() <= OPS_MAX)
+        {
             return false;
         }
         let core = self.smallest_core(analysis, goal, budget);
