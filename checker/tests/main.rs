@@ -28,6 +28,7 @@ mod random;
 mod recorded;
 mod references;
 mod services;
+mod short_proofs;
 mod slow_corners;
 mod styles;
 
