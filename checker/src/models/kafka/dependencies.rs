@@ -3,9 +3,8 @@
 //! A transaction commits after those whose records it polled, and after those that ended before it
 //! began. A cycle of these dependencies is a violation.
 //!
-//! The offsets of records order their senders too. Kafka lets transactions interleave their records,
-//! and a store that isolates writes does not. A history does not say which was promised, so a cycle
-//! that needs this order leaves it without a verdict.
+//! The offsets of records order their senders too. But Kafka lets transactions interleave their records, so almost every
+//! sound run has cycles in that order. They get a note, for readers whose store promises more.
 
 use serde_json::{Value, json};
 
@@ -32,9 +31,9 @@ pub(super) fn check(tally: &mut Tally, logs: &Logs, entries: &[Entry]) {
     let edges = [reads, writes(logs, entries)].concat();
     if let Some(cycle) = cycles::find(entries.len(), &edges).first() {
         let op = tally.history.index(entries[cycle[0]].invoked as usize);
-        tally.undecided(format!(
-            "the offsets of their records put {} operations in a cycle, such as op {op}: Kafka allows that, \
-             and a store that isolates writes does not",
+        tally.report.notes.push(format!(
+            "the offsets of their records put {} operations in a cycle, such as op {op}: this model allows that, as Kafka \
+             does; if your store isolates writes, test it with `list-append`",
             cycle.len()
         ));
     }
