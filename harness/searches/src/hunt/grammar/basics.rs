@@ -9,7 +9,7 @@ use ordeal_system::{Change, Join};
 use ordeal_yaml::units::{Count, Span};
 use rand::Rng;
 
-use super::acts::Act;
+use super::acts::{Act, Sequel};
 use super::templates::{Role, Template};
 use super::{Grammar, Guide, node_names};
 
@@ -23,15 +23,15 @@ const FAULTS_PER_RUN: usize = 3;
 /// Most flipped bits are harmless, so each kind of damage gets this many runs, with this many turns.
 const DAMAGE: (usize, u32) = (2, 4);
 
-/// How often a run has its act. Each time has other lengths and nodes.
+/// The acts in the run of a [`Combination`]. Each has other lengths and nodes.
 const ACTS_PER_RUN: usize = 3;
 
 /// This many runs come before the early combinations: one without faults, and one with the harshest.
 const EARLY: usize = 2;
 
-/// An act in which something makes an absence worse.
+/// A run of acts in which something makes an absence worse.
 struct Combination {
-    act: Act,
+    acts: [Act; ACTS_PER_RUN],
     /// The kind of the absence.
     absence: &'static str,
     /// The system must also support a fault with this role.
@@ -42,25 +42,29 @@ struct Combination {
 
 static COMBINATIONS: [Combination; 4] = [
     Combination {
-        act: Act::Meddling,
+        acts: [Act::Meddling; ACTS_PER_RUN],
         absence: "partition",
         needs: Role::Blind,
         is_early: true,
     },
     Combination {
-        act: Act::Interrupted,
+        acts: [Act::Interrupted; ACTS_PER_RUN],
         absence: "partition",
         needs: Role::Burst,
         is_early: true,
     },
     Combination {
-        act: Act::LateAnswers,
+        acts: [Act::LateAnswers; ACTS_PER_RUN],
         absence: "pause",
         needs: Role::Late,
         is_early: false,
     },
     Combination {
-        act: Act::Aftermath,
+        acts: [
+            Act::Aftermath(Sequel::ReturnsAlone),
+            Act::Aftermath(Sequel::LeaderGoes),
+            Act::Aftermath(Sequel::VictimLeads),
+        ],
         absence: "partition",
         needs: Role::Crash,
         is_early: false,
@@ -163,8 +167,8 @@ impl Grammar {
             .flatten()
             .collect();
         acts.traffic = Role::TRAFFIC.into_iter().filter_map(first_of).collect();
-        for _ in 0..ACTS_PER_RUN {
-            acts.play(combination.act);
+        for act in combination.acts {
+            acts.play(act);
         }
         let entries = acts.entries.into_iter().collect::<Result<_>>()?;
         let workloads = draft.playbook.workloads[..1].to_vec();

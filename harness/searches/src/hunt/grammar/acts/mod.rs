@@ -24,6 +24,7 @@ use super::moments::Calls;
 use super::shape::magnitude;
 use super::templates::{Role, Situation, Template};
 use super::{Aim, Guide, MEMBERS};
+pub(super) use sequels::Sequel;
 
 /// The time for the acts of an episode, or this number of recoveries if that is longer.
 const LENGTH: (Duration, u32) = (Duration::from_secs(16), 8);
@@ -51,12 +52,12 @@ pub(super) enum Act {
     Staggered,
     Interrupted,
     Meddling,
-    Aftermath,
+    Aftermath(Sequel),
     LateAnswers,
 }
 
 /// How often each act is drawn, in clusters of one node, of two, of three or four, and of more.
-const WEIGHTS: [(Act, [u32; 4]); 11] = [
+const WEIGHTS: [(Act, [u32; 4]); 13] = [
     (Act::Single, [6, 6, 1, 1]),
     (Act::Aimed, [5, 5, 5, 5]),
     (Act::Repeated, [4, 4, 2, 2]),
@@ -66,7 +67,9 @@ const WEIGHTS: [(Act, [u32; 4]); 11] = [
     (Act::Staggered, [0, 0, 1, 3]),
     (Act::Interrupted, [0, 0, 3, 3]),
     (Act::Meddling, [0, 0, 2, 2]),
-    (Act::Aftermath, [0, 2, 3, 3]),
+    (Act::Aftermath(Sequel::ReturnsAlone), [0, 2, 2, 2]),
+    (Act::Aftermath(Sequel::LeaderGoes), [0, 1, 1, 1]),
+    (Act::Aftermath(Sequel::VictimLeads), [0, 1, 1, 1]),
     (Act::LateAnswers, [0, 0, 2, 2]),
 ];
 
@@ -150,7 +153,7 @@ impl<'a, R: Rng> Acts<'a, R> {
             Act::Staggered => self.staggered(),
             Act::Interrupted => self.interrupted(),
             Act::Meddling => self.meddling(),
-            Act::Aftermath => self.aftermath(),
+            Act::Aftermath(sequel) => self.aftermath(sequel),
             Act::LateAnswers => self.late_answers(),
         }
     }
@@ -316,7 +319,7 @@ impl<'a, R: Rng> Acts<'a, R> {
                 self.aim(MEMBERS, true);
                 seconds += delay + lasts;
                 if on.names().len() == 1 && self.random.random_bool(SEQUEL_IN_CHANGE) {
-                    seconds += self.sequel(&on, lasts);
+                    seconds += self.any_sequel(&on, lasts);
                 }
             }
             seconds += self.recovery();

@@ -11,7 +11,7 @@ use super::super::templates::Role;
 use super::{Acts, DOWN, millis};
 
 #[derive(Clone, Copy)]
-enum Sequel {
+pub(in super::super) enum Sequel {
     /// The victim returns into a partition, and must decide alone what its log means.
     ReturnsAlone,
     /// The leader goes while the victim catches up.
@@ -28,16 +28,27 @@ const SEQUELS: [Sequel; 3] = [
 
 impl<R: Rng> Acts<'_, R> {
     /// One node is struck, and something else happens before it has recovered.
-    pub(super) fn aftermath(&mut self) -> Option<f64> {
-        let (strike, victim) = (self.template(&DOWN)?, self.node());
-        let away = self.time(0.3, 4.0);
+    pub(super) fn aftermath(&mut self, sequel: Sequel) -> Option<f64> {
+        let strike = match sequel {
+            // After any other absence, that would only be a longer one.
+            Sequel::ReturnsAlone => self.template(&[Role::Crash])?,
+            _ => self.template(&DOWN)?,
+        };
+        let (victim, away) = (self.node(), self.time(0.3, 4.0));
+
         self.add(strike, &victim, away, When::after_recovery());
-        Some(away + self.sequel(&victim, away))
+        Some(away + self.sequel(sequel, &victim, away))
+    }
+
+    /// Like [`sequel`](Self::sequel), with a random one.
+    pub(super) fn any_sequel(&mut self, victim: &Target, away: f64) -> f64 {
+        let sequel = *SEQUELS.choose(self.random).expect("there are sequels");
+        self.sequel(sequel, victim, away)
     }
 
     /// Continues the last entry, which keeps one `victim` away for some seconds. Returns how many seconds that adds.
-    pub(super) fn sequel(&mut self, victim: &Target, away: f64) -> f64 {
-        let seconds = match SEQUELS.choose(self.random).expect("there are sequels") {
+    fn sequel(&mut self, sequel: Sequel, victim: &Target, away: f64) -> f64 {
+        let seconds = match sequel {
             Sequel::ReturnsAlone => self.return_alone(victim),
             Sequel::LeaderGoes => None,
             Sequel::VictimLeads => self.hand_leadership_to(victim),
