@@ -19,11 +19,11 @@ const TEMPLATES: &str = "address args authority body certificate data env files 
 const COMMANDS: &str = "add add-learner argv check chores command commands demote heal init install prepare promote readdress readmit \
     remove replace restore save settle transfer verify";
 const SECTIONS: &str = "alarms backup build client commit daemon exec faults gauges health http members messages once operations \
-    outcome raft ready request roles session state stored tls upload view";
+    outcome raft ready request roles run_as session state stored tls upload view";
 /// Ordeal evaluates nothing below these against a node. `sources` and `promises` have tests of their own.
 const PLAIN: &str = "about adds-only-when-healthy clients crash_log destroys_data extends frame harmless kinds learners-max log \
     method mode name on other_logs outside packages parameters promises python python_without_apt redeploy rest secret secrets shared \
-    sources start_in_turn starts stop_log timeout trace user within";
+    sources start_in_turn starts stop_log supervised timeout trace user within";
 /// The user chooses the keys in these.
 const MAPS: &str = "answers chores env faults files headers operations roles";
 

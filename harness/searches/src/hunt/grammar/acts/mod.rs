@@ -59,7 +59,7 @@ pub(super) enum Act {
 /// How often each act is drawn, in clusters of one node, of two, of three or four, and of more.
 const WEIGHTS: [(Act, [u32; 4]); 13] = [
     (Act::Single, [6, 6, 1, 1]),
-    (Act::Aimed, [5, 5, 5, 5]),
+    (Act::Aimed, [5, 6, 7, 7]),
     (Act::Repeated, [4, 4, 2, 2]),
     (Act::Nested, [6, 4, 2, 1]),
     (Act::Lagging, [0, 2, 2, 2]),
