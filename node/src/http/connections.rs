@@ -300,11 +300,15 @@ impl BodyMemory<'_> {
         }
         true
     }
+
+    pub(super) fn release(&mut self) {
+        self.bodies.add_permits(std::mem::take(&mut self.counted));
+    }
 }
 
 impl Drop for BodyMemory<'_> {
     fn drop(&mut self) {
-        self.bodies.add_permits(self.counted);
+        self.release();
     }
 }
 

@@ -207,11 +207,20 @@ async fn collect(
             return Err(too_large(limits));
         }
         if !memory.grow_to(body.len() + data.len()) {
+            drop((body, data));
+            memory.release();
+            discard(incoming).await;
             return Err(Error::overloaded("too many large requests are in progress"));
         }
         body.extend_from_slice(&data);
     }
     Ok(body.freeze())
+}
+
+/// Reads the rest of a body that is refused. Otherwise its connection would be reset, and the client could not tell that
+/// nothing was written.
+async fn discard(mut incoming: Incoming) {
+    while let Some(Ok(_)) = incoming.frame().await {}
 }
 
 fn parse_number<T: std::str::FromStr>(name: &str, text: Option<&str>) -> Result<Option<T>, Error> {

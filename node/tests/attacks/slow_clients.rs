@@ -99,6 +99,35 @@ async fn unfinished_bodies_cannot_fill_the_memory() {
 }
 
 #[tokio::test]
+async fn a_large_request_that_finds_no_memory_is_refused_and_keeps_its_connection() {
+    let cluster = Cluster::start(1, &["--timeout-ms", "60000"]).await;
+    let connect = async || TcpStream::connect(&cluster.node(1).http).await.unwrap();
+    let mut request = b"PUT /kv/k HTTP/1.1\r\ncontent-length: 1000000\r\n\r\n".to_vec();
+    request.resize(request.len() + 1_000_000, b'x');
+    let mut unfinished = Vec::new();
+    for _ in 0..200 {
+        let mut socket = connect().await;
+        socket
+            .write_all(&request[..request.len() - 1])
+            .await
+            .unwrap();
+        unfinished.push(socket);
+    }
+
+    let mut client = connect().await;
+    let mut refusals = 0;
+    for _ in 0..100 {
+        client.write_all(&request).await.unwrap();
+        let mut response = Vec::new();
+        while !response.ends_with(b"}") && !response.ends_with(b"}\n") {
+            assert_ne!(client.read_buf(&mut response).await.unwrap(), 0);
+        }
+        refusals += usize::from(response.starts_with(b"HTTP/1.1 503"));
+    }
+    assert!(refusals > 1);
+}
+
+#[tokio::test]
 async fn a_stopping_node_answers_requests_in_progress_but_does_not_wait_forever() {
     let mut cluster = Cluster::start(1, &["--timeout-ms", "600000"]).await;
     let address = cluster.node(1).http.clone();
