@@ -175,3 +175,34 @@ fn closing_waits_for_the_next_segment_unless_the_disk_is_full() {
         assert_eq!(restored[&1].entries.len() < 1000, full);
     }
 }
+
+/// Its syncs wait while the lock is held.
+#[derive(Default)]
+struct Hanging(parking_lot::Mutex<()>);
+
+impl Disk for Hanging {
+    fn sync(&self, file: &File) -> io::Result<()> {
+        drop(self.0.lock());
+        RealDisk.sync(file)
+    }
+}
+
+#[test]
+fn a_large_batch_only_counts_as_a_stall_once_a_slow_disk_would_have_written_it() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let disk = Arc::new(Hanging::default());
+    let wal = start(dir.path(), &disk, options(16 << 20));
+    let batch = entries((1..=10).map(|index| entry(index, 1, 1_000_000)).collect());
+
+    let (hang, began) = (disk.0.lock(), std::time::Instant::now());
+    wal.append(1, batch, || {});
+    while wal.stalled_for().is_zero() {
+        std::thread::sleep(std::time::Duration::from_millis(5));
+    }
+    let waited = began.elapsed();
+    drop(hang);
+    wal.close();
+
+    // A busy machine can only make this longer.
+    assert!(waited.as_millis() >= 499, "{waited:?}");
+}

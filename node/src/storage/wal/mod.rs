@@ -99,8 +99,8 @@ struct Shared {
     wake: Condvar,
     after_batch: OnceLock<Box<dyn Fn() + Send + Sync>>,
     started: Instant,
-    /// Microseconds from `started` to the start of the write in progress, plus one; 0 if idle.
-    busy_since_us: AtomicU64,
+    /// Microseconds from `started` to the time when the write in progress should be done, plus one; 0 if idle.
+    due_us: AtomicU64,
     flags: Arc<Flags>,
     command_len_max: usize,
 }
@@ -126,7 +126,7 @@ impl Wal {
             wake: Condvar::new(),
             after_batch: OnceLock::new(),
             started: Instant::now(),
-            busy_since_us: AtomicU64::new(0),
+            due_us: AtomicU64::new(0),
             flags: Arc::clone(&writer.flags),
             command_len_max: writer.record_len_max() / 2,
         });
@@ -203,15 +203,15 @@ impl Wal {
         self.shared.flags.sealed_bytes.load(Ordering::Relaxed)
     }
 
-    /// Duration of the write in progress.
+    /// For how long the write in progress is overdue.
     pub(crate) fn stalled_for(&self) -> Duration {
-        match self.shared.busy_since_us.load(Ordering::Relaxed) {
+        match self.shared.due_us.load(Ordering::Relaxed) {
             0 => Duration::ZERO,
-            since => self
+            due_us => self
                 .shared
                 .started
                 .elapsed()
-                .saturating_sub(Duration::from_micros(since - 1)),
+                .saturating_sub(Duration::from_micros(due_us - 1)),
         }
     }
 
@@ -266,8 +266,10 @@ fn serve(shared: &Shared, writer: &mut Writer) -> Result<(), StorageError> {
         if appends.is_empty() && !more_cleaning {
             writer.sync_mark()?;
         }
-        let since_us = shared.started.elapsed().as_micros() as u64;
-        shared.busy_since_us.store(since_us + 1, Ordering::Relaxed);
+        let due = shared.started.elapsed() + time_to_write(&appends);
+        shared
+            .due_us
+            .store(due.as_micros() as u64 + 1, Ordering::Relaxed);
         let mut callbacks = Vec::with_capacity(appends.len());
         for (group, append, callback) in appends.drain(..) {
             append.records(group, &mut records);
@@ -275,7 +277,7 @@ fn serve(shared: &Shared, writer: &mut Writer) -> Result<(), StorageError> {
         }
         let len_max = writer.record_len_max();
         writer.write(writer::split(records.drain(..), len_max))?;
-        shared.busy_since_us.store(0, Ordering::Relaxed);
+        shared.due_us.store(0, Ordering::Relaxed);
         for callback in callbacks {
             callback();
         }
@@ -285,6 +287,15 @@ fn serve(shared: &Shared, writer: &mut Writer) -> Result<(), StorageError> {
         more_cleaning = writer.clean()?;
         writer.meters.segments.set(writer.segments() as f64);
     }
+}
+
+/// The time that even a slow disk needs at most. A batch that is only large must not count as a stall, which costs the leadership.
+fn time_to_write(appends: &Queue) -> Duration {
+    const SLOW_DISK_BYTES_PER_SECOND: f64 = 20e6;
+
+    let entries = appends.iter().flat_map(|(_, append, _)| &append.entries);
+    let bytes: usize = entries.map(Entry::size_bytes).sum();
+    Duration::from_secs_f64(bytes as f64 / SLOW_DISK_BYTES_PER_SECOND)
 }
 
 /// Waits for writes, unless there is other work, and takes them. Returns true if the log is
