@@ -16,6 +16,10 @@ pub(crate) enum Value {
 }
 
 /// True for ASCII that a JSON string has as it is. Most keys and texts are.
+#[allow(
+    clippy::needless_bitwise_bool,
+    reason = "without branches, the loop is vectorised"
+)]
 pub(crate) fn is_plain_text(bytes: &[u8]) -> bool {
     let is_plain = |byte: &u8| (b' '..=b'~').contains(byte) & (*byte != b'"') & (*byte != b'\\');
     // Without an early exit, the compiler checks many bytes at once.

@@ -549,7 +549,7 @@ mod tests {
         let guesses = std::iter::successors(Some(leader), |guessed| {
             Some(next_guess(&servers, *guessed, leader))
         });
-        assert_eq!(Vec::from_iter(guesses.skip(1).take(5)), [4, 0, 1, 4, 0]);
+        assert_eq!(guesses.skip(1).take(5).collect::<Vec<_>>(), [4, 0, 1, 4, 0]);
         assert_eq!(next_guess(&[3], 3, 3), 3);
     }
 }
