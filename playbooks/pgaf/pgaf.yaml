@@ -93,6 +93,7 @@ once:
       - --command=create table sets (key text, element bigint, primary key (key, element))
       - --command=create table registers (key text primary key, value bigint)
 
+# Known: after a full disk, PostgreSQL may panic with "could not write to log segment" and restart. Such a run can be unknown.
 promises:
   nodes: [3]
   workloads: [set]              # a primary that is cut off still answers reads
