@@ -325,14 +325,13 @@ impl Core {
 
     /// True if a write is in flight.
     pub(crate) fn is_writing(&self) -> bool {
-        self.writes.oldest_started_at().is_some()
+        self.writes.is_any_in_flight()
     }
 
-    /// True if a write has been in flight for longer than an election timeout.
+    /// True if a write has been in flight for an election timeout longer than its size explains.
     pub(crate) fn disk_is_stalled(&self) -> bool {
         let timeout = u64::from(self.config.election_ticks_max);
-        let oldest = self.writes.oldest_started_at();
-        oldest.is_some_and(|started_at| self.now > started_at + timeout)
+        self.writes.is_overdue(self.now, timeout)
     }
 
     // --- log --------------------------------------------------------------------------------
@@ -502,13 +501,14 @@ impl Core {
         if !changed && !self.log.has_unwritten() && self.writes.waiting.is_empty() {
             return None;
         }
-        let (tag, messages) = self.writes.start(self.hard_state, self.now);
+        let unwritten = self.log.take_unwritten();
+        let bytes = unwritten.entries.iter().map(Entry::size_bytes).sum();
+        let (tag, messages) = self.writes.start(self.hard_state, bytes, self.now);
         let vote = if self.bug(Bug::VoteNotPersisted) {
             None
         } else {
             self.hard_state.vote
         };
-        let unwritten = self.log.take_unwritten();
         Some(Write {
             tag,
             hard_state: (changed && !self.bug(Bug::TermNotPersisted)).then_some(HardState {

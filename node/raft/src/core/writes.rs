@@ -6,6 +6,10 @@ use crate::entry::HardState;
 use crate::message::Envelope;
 use crate::ready::WriteTag;
 
+/// What even a slow disk writes within an election timeout. A write with more ahead of it gets more time, since a burst of large
+/// entries must not cost the leadership.
+const BYTES_PER_TIMEOUT: usize = 16 << 20;
+
 /// All writes since the node started.
 #[derive(Debug)]
 pub(crate) struct Writes {
@@ -14,6 +18,7 @@ pub(crate) struct Writes {
     /// The hard state of the last write.
     hard_state: HardState,
     in_flight: VecDeque<InFlight>,
+    bytes_in_flight: usize,
     last_tag: WriteTag,
     durable: HardState,
 }
@@ -26,6 +31,10 @@ struct InFlight {
     hard_state: HardState,
     /// The tick at which the write was handed out.
     started_at: u64,
+    /// The size of its entries.
+    bytes: usize,
+    /// The same, with those of the writes that were still in flight then.
+    backlog_bytes: usize,
 }
 
 impl Writes {
@@ -35,6 +44,7 @@ impl Writes {
             waiting: Vec::new(),
             hard_state,
             in_flight: VecDeque::new(),
+            bytes_in_flight: 0,
             last_tag: WriteTag::default(),
             durable: hard_state,
         }
@@ -50,19 +60,34 @@ impl Writes {
         self.durable
     }
 
-    /// The tick at which the oldest write in flight was handed out.
-    pub(crate) fn oldest_started_at(&self) -> Option<u64> {
-        self.in_flight.front().map(|oldest| oldest.started_at)
+    pub(crate) fn is_any_in_flight(&self) -> bool {
+        !self.in_flight.is_empty()
+    }
+
+    /// True if the oldest write has been in flight for longer than `timeout` ticks, plus the time for its backlog.
+    pub(crate) fn is_overdue(&self, now: u64, timeout: u64) -> bool {
+        self.in_flight.front().is_some_and(|oldest| {
+            let timeouts = 1 + (oldest.backlog_bytes / BYTES_PER_TIMEOUT) as u64;
+            now > oldest.started_at + timeouts * timeout
+        })
     }
 
     /// Starts a write. Returns its tag and the messages to send after it.
-    pub(crate) fn start(&mut self, hard_state: HardState, now: u64) -> (WriteTag, Vec<Envelope>) {
+    pub(crate) fn start(
+        &mut self,
+        hard_state: HardState,
+        bytes: usize,
+        now: u64,
+    ) -> (WriteTag, Vec<Envelope>) {
+        self.bytes_in_flight += bytes;
         self.hard_state = hard_state;
         self.last_tag = WriteTag(self.last_tag.0 + 1);
         self.in_flight.push_back(InFlight {
             tag: self.last_tag,
             hard_state,
             started_at: now,
+            bytes,
+            backlog_bytes: self.bytes_in_flight,
         });
         (self.last_tag, std::mem::take(&mut self.waiting))
     }
@@ -70,10 +95,33 @@ impl Writes {
     /// Completes the oldest write in flight, unless it is newer than `tag`.
     pub(crate) fn complete_oldest(&mut self, tag: WriteTag) -> bool {
         match self.in_flight.front() {
-            Some(oldest) if oldest.tag <= tag => self.durable = oldest.hard_state,
+            Some(oldest) if oldest.tag <= tag => {
+                self.durable = oldest.hard_state;
+                self.bytes_in_flight -= oldest.bytes;
+            }
             _ => return false,
         }
         self.in_flight.pop_front();
         true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_write_behind_a_large_backlog_has_more_time_and_later_ones_do_not() {
+        let (state, timeout) = (HardState::default(), 10);
+        let mut writes = Writes::new(state);
+        let (large, _) = writes.start(state, 2 * BYTES_PER_TIMEOUT, 0);
+        let (behind, _) = writes.start(state, 1, 0);
+        assert!(writes.complete_oldest(large));
+        assert!(!writes.is_overdue(30, timeout) && writes.is_overdue(31, timeout));
+
+        assert!(writes.complete_oldest(behind));
+        writes.start(state, 1, 100);
+        writes.start(state, 2 * BYTES_PER_TIMEOUT, 100);
+        assert!(!writes.is_overdue(110, timeout) && writes.is_overdue(111, timeout));
     }
 }
