@@ -64,7 +64,7 @@ impl Http {
         let len = body.len();
         write!(
             self.request,
-            "POST {path} HTTP/1.1\r\nhost: node\r\ncontent-length: {len}\r\n\r\n"
+            "POST {path} HTTP/1.1\r\nhost: node\r\ncontent-type: application/json\r\ncontent-length: {len}\r\n\r\n"
         )?;
         match self.call(body.as_bytes()).await? {
             (200, body) => Ok((Outcome::Done, body)),
