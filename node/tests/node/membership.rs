@@ -341,6 +341,31 @@ async fn group_leaders_are_balanced_over_the_nodes_with_the_highest_priority() {
 }
 
 #[tokio::test]
+async fn balancing_does_not_undo_a_transfer_of_the_first_group() {
+    let cluster = Cluster::start(2, &["--groups", "8"]).await;
+    let leader_once_balanced = async || {
+        let is_balanced = |status: &Json| {
+            let groups = status["groups"].as_array().unwrap();
+            let led_by = |id: u64| groups.iter().filter(|it| it["leader"] == id).count();
+            (led_by(1), led_by(2)) == (4, 4)
+        };
+        cluster.wait_for_status(2, "balance", is_balanced).await;
+        let status = cluster.wait_for_status(1, "balance", is_balanced).await;
+        status["groups"][0]["leader"].as_u64().unwrap()
+    };
+
+    // On a busy machine, an election may move the group too.
+    for _ in 0..5 {
+        let other = 3 - leader_once_balanced().await;
+        transfer(&cluster, 1, json!({"to": other, "group": 0})).await;
+        if leader_once_balanced().await == other {
+            return;
+        }
+    }
+    panic!("the first group always went back");
+}
+
+#[tokio::test]
 async fn a_joining_node_needs_no_addresses_of_peers() {
     let mut cluster = Cluster::start(3, &[]).await;
     cluster.put(1, "a", 1).await;

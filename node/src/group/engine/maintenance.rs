@@ -101,8 +101,9 @@ impl Engine {
         } else {
             own_count.saturating_sub(count) / 2
         };
+        // The first group goes last. Its leader counts as the cluster's, so an operator may just have brought it here, and wait to see it.
         let led_here = self.replicas.iter().filter(|replica| replica.leads);
-        let groups = led_here.map(|replica| replica.id);
+        let groups = led_here.map(|replica| replica.id).rev();
         for group in groups
             .take(moves.min(REBALANCE_MAX))
             .collect::<Vec<GroupId>>()
