@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use anyhow::ensure;
+use ordeal_launch::launcher::lab_name;
 use ordeal_operator::job::Job;
 
 use crate::cli::{Context, UsageError};
@@ -34,8 +35,13 @@ pub(super) async fn credentials(
         ));
     }
     if let Some(curl) = &credentials.curl {
+        // Outside a lab, its addresses lead nowhere, or to somebody else's machine.
+        let place = context.place();
+        let inside = lab_name(&place.selector)
+            .map(|name| format!("ordeal lab exec --name {name} control -- "))
+            .unwrap_or_default();
         lines.push(format!(
-            "the members are at {}; try:\n  {curl}",
+            "the members are at {}; try:\n  {inside}{curl}",
             credentials.addresses.join(", ")
         ));
     }
