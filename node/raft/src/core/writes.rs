@@ -110,18 +110,37 @@ impl Writes {
 mod tests {
     use super::*;
 
+    /// The election timeout, in ticks.
+    const TIMEOUT: u64 = 10;
+    const SMALL_BYTES: usize = 1;
+    /// A backlog of this size gets two further timeouts.
+    const LARGE_BYTES: usize = 2 * BYTES_PER_TIMEOUT;
+
+    fn start(writes: &mut Writes, bytes: usize, now: u64) -> WriteTag {
+        let (tag, _messages) = writes.start(HardState::default(), bytes, now);
+        tag
+    }
+
+    fn assert_overdue_after(writes: &Writes, last_tick: u64) {
+        assert!(!writes.is_overdue(last_tick, TIMEOUT));
+        assert!(writes.is_overdue(last_tick + 1, TIMEOUT));
+    }
+
     #[test]
     fn a_write_behind_a_large_backlog_has_more_time_and_later_ones_do_not() {
-        let (state, timeout) = (HardState::default(), 10);
-        let mut writes = Writes::new(state);
-        let (large, _) = writes.start(state, 2 * BYTES_PER_TIMEOUT, 0);
-        let (behind, _) = writes.start(state, 1, 0);
-        assert!(writes.complete_oldest(large));
-        assert!(!writes.is_overdue(30, timeout) && writes.is_overdue(31, timeout));
+        let mut writes = Writes::new(HardState::default());
 
+        // The small write had to wait for the large one, so it keeps that time.
+        let large = start(&mut writes, LARGE_BYTES, 0);
+        let behind = start(&mut writes, SMALL_BYTES, 0);
+        assert!(writes.complete_oldest(large));
+        assert_overdue_after(&writes, 3 * TIMEOUT);
         assert!(writes.complete_oldest(behind));
-        writes.start(state, 1, 100);
-        writes.start(state, 2 * BYTES_PER_TIMEOUT, 100);
-        assert!(!writes.is_overdue(110, timeout) && writes.is_overdue(111, timeout));
+
+        // Writes that pile up behind a stalled one must not excuse it.
+        let later = 100;
+        start(&mut writes, SMALL_BYTES, later);
+        start(&mut writes, LARGE_BYTES, later);
+        assert_overdue_after(&writes, later + TIMEOUT);
     }
 }
