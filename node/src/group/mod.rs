@@ -26,6 +26,7 @@ mod inbox;
 mod members;
 mod peer_request;
 mod replica;
+mod snapshot_transfer;
 mod snapshots;
 mod status;
 mod timeouts;

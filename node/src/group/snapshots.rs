@@ -7,7 +7,6 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use raft::{Index, SnapshotMeta, SnapshotRequest};
@@ -18,18 +17,15 @@ use tracing::Instrument;
 use super::event::{Event, EventSender};
 use super::peer_request::Waiter;
 use super::replica::Replica;
+use super::snapshot_transfer::{Received, transfer, write_piece};
 use super::{Failure, GroupId, group_span};
 use crate::bugs::failpoint::Failpoint;
 use crate::bugs::{Bug, Bugs};
 use crate::config::Config;
 use crate::state_machine::State;
 use crate::storage::{Append, IncomingSnapshot, Snapshots, Wal};
-use crate::transport::{self, Request, Response, SnapshotPiece, Transport};
+use crate::transport::{self, Response, SnapshotPiece, Transport};
 
-/// Bytes of the snapshot file sent in one request.
-const PIECE_LEN: usize = 256 << 10;
-/// Includes the follower's sync after the last piece.
-const PIECE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of snapshots written concurrently.
 const WRITERS_MAX: usize = 2;
 /// Maximum number of snapshots sent concurrently.
@@ -217,7 +213,7 @@ impl Snapshotter {
         let raft = &mut replica.raft;
         let usual_start = raft.tail_start(meta.index, self.keep, self.log_bytes_max / 2);
 
-        // A transfer uses half of the link. So if the link is faster than the writes, they add up to
+        // During writes, a transfer uses half of the link. So if the link is faster than the writes, they add up to
         // less than twice the state meanwhile. A slower follower could never catch up.
         let state_bytes = replica.shared.state.read().snapshot_bytes() as usize;
         let retained_max = self.log_bytes_max + 2 * state_bytes;
@@ -305,14 +301,14 @@ impl Snapshotter {
 
     fn start_transfer(&self, group: GroupId, request: SnapshotRequest) {
         let (files, events) = (self.files.clone(), self.events.clone());
-        let transport = Arc::clone(&self.transport);
+        let (transport, wal) = (Arc::clone(&self.transport), self.wal.clone());
         let transfers = Arc::clone(&self.transfers);
         let span = group_span(group, request.term);
         let reopens = self.abandons_followers;
         let sending = async move {
             let _permit = transfers.acquire_owned().await;
             let to = request.to;
-            let meta = transfer(&files, &transport, group, request, reopens)
+            let meta = transfer(&files, &transport, &wal, group, request, reopens)
                 .await
                 .inspect(|meta| tracing::info!(to, index = meta.index, "snapshot sent"))
                 .inspect_err(|error| tracing::warn!(to, "cannot send a snapshot: {error:#}"))
@@ -396,87 +392,4 @@ pub(crate) fn load(
     let snapshot = found
         .ok_or_else(|| anyhow::anyhow!("snapshot {} of group {group} is missing", meta.index))?;
     Ok(State::read_from(&mut snapshot.read()?)?)
-}
-
-/// Sends the latest snapshot piece by piece, starting where the follower left off. Pauses after
-/// each piece for as long as it took, to leave half of the network and of both disks to other work.
-async fn transfer(
-    files: &Snapshots,
-    transport: &Transport,
-    group: GroupId,
-    request: SnapshotRequest,
-    reopens: bool,
-) -> anyhow::Result<SnapshotMeta> {
-    let opened = files.clone();
-    let newest = move || {
-        opened
-            .newest(group)?
-            .map(|snapshot| snapshot.send())
-            .transpose()
-    };
-    let outgoing = spawn_blocking(newest).await??;
-    let outgoing = outgoing
-        .filter(|outgoing| outgoing.snapshot.meta.index >= request.min_index)
-        .ok_or_else(|| anyhow::anyhow!("no snapshot is recent enough"))?;
-    let outgoing = Arc::new(outgoing);
-    let snapshot = &outgoing.snapshot;
-    let (mut offset, mut bytes) = (0, bytes::Bytes::new());
-    loop {
-        let piece = SnapshotPiece {
-            group,
-            leader_term: request.term,
-            index: snapshot.meta.index,
-            term: snapshot.meta.term,
-            len: snapshot.len,
-            digest: snapshot.digest,
-            offset,
-            bytes,
-        };
-        let sent = Instant::now();
-        offset = match transport
-            .request(request.to, &Request::Snapshot(piece), PIECE_TIMEOUT)
-            .await?
-        {
-            Response::SnapshotWanted(offset) => offset,
-            Response::SnapshotComplete => return Ok(snapshot.meta.clone()),
-            Response::Refused(reason) => anyhow::bail!("refused: {reason}"),
-            Response::Forward(_) => anyhow::bail!("unexpected response"),
-        };
-        tokio::time::sleep(sent.elapsed()).await;
-        let file = if reopens {
-            Arc::new(snapshot.send()?)
-        } else {
-            Arc::clone(&outgoing)
-        };
-        bytes = spawn_blocking(move || file.piece(offset, PIECE_LEN)).await??;
-    }
-}
-
-enum Received {
-    /// Up to this offset.
-    Partly(u64),
-    Completely(SnapshotMeta),
-}
-
-fn write_piece(
-    files: &Snapshots,
-    incoming: &mut HashMap<GroupId, IncomingSnapshot>,
-    piece: &SnapshotPiece,
-) -> anyhow::Result<Received> {
-    let group = piece.group;
-    if let Some(snapshot) = files.find(group, piece.index, piece.term)? {
-        return Ok(Received::Completely(snapshot.meta));
-    }
-    // An empty piece starts or resumes a transfer.
-    let mut transfer = match incoming.remove(&group) {
-        Some(transfer) if !piece.bytes.is_empty() => transfer,
-        _ => files.receive(group, piece.index, piece.term, piece.len, piece.digest)?,
-    };
-    transfer.write(piece.offset, &piece.bytes)?;
-    if transfer.is_complete() {
-        return Ok(Received::Completely(transfer.finish()?.meta));
-    }
-    let offset = transfer.offset();
-    incoming.insert(group, transfer);
-    Ok(Received::Partly(offset))
 }

@@ -17,6 +17,8 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::AbortHandle;
 
+use super::bodies::{Admission, Bodies};
+
 /// A connection without a request for this long is closed.
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 /// A connection is closed if its client has not read any answer that counts against the memory
@@ -29,11 +31,6 @@ const ANSWERS_KIB_MAX: u32 = 256 << 10;
 /// Shorter answers are not counted. A connection can have 200 of them at a time.
 const COUNTED_ANSWER_LEN: usize = 1 << 10;
 
-/// Memory for the bodies of all requests together.
-const BODIES_LEN_MAX: usize = 128 << 20;
-/// The start of each body is not counted, so that large requests cannot keep small ones out.
-pub(super) const UNCOUNTED_BODY_LEN: usize = 4 << 10;
-
 /// All open connections.
 #[derive(Debug)]
 pub(super) struct Connections {
@@ -41,7 +38,7 @@ pub(super) struct Connections {
     slots_max: usize,
     open: Mutex<Vec<Arc<Connection>>>,
     answers: Arc<Semaphore>,
-    bodies: Arc<Semaphore>,
+    bodies: Arc<Bodies>,
     /// Maximum time from the first byte of a request to its last.
     request_timeout: Duration,
 }
@@ -67,7 +64,7 @@ pub(crate) struct Connection {
     /// `opened`.
     read_at_ms: AtomicU64,
     answers: Arc<Semaphore>,
-    bodies: Arc<Semaphore>,
+    bodies: Arc<Bodies>,
 }
 
 impl Connections {
@@ -77,7 +74,7 @@ impl Connections {
             slots_max: slots,
             open: Mutex::default(),
             answers: Arc::new(Semaphore::new(ANSWERS_KIB_MAX as usize)),
-            bodies: Arc::new(Semaphore::new(BODIES_LEN_MAX)),
+            bodies: Arc::new(Bodies::new()),
             request_timeout,
         }
     }
@@ -232,11 +229,8 @@ impl Connection {
         Executing(self)
     }
 
-    pub(super) fn body_memory(&self) -> BodyMemory<'_> {
-        BodyMemory {
-            bodies: &self.bodies,
-            counted: 0,
-        }
+    pub(super) fn admission(&self) -> Admission<'_> {
+        self.bodies.admission()
     }
 
     /// Waits until there is memory for an answer of about this length. Returns `None` if slow
@@ -277,38 +271,6 @@ impl Drop for Executing<'_> {
         self.0.wait_from_now();
         self.0.is_receiving.store(false, Relaxed);
         self.0.executing.fetch_sub(1, Relaxed);
-    }
-}
-
-/// Memory for the body of a request, counted until this is dropped.
-#[derive(Debug)]
-pub(super) struct BodyMemory<'a> {
-    bodies: &'a Semaphore,
-    counted: usize,
-}
-
-impl BodyMemory<'_> {
-    /// Returns false if other requests leave no memory for a body of this length.
-    pub(super) fn grow_to(&mut self, len: usize) -> bool {
-        let more = len.saturating_sub(UNCOUNTED_BODY_LEN + self.counted);
-        if more > 0 {
-            let Ok(permit) = self.bodies.try_acquire_many(more as u32) else {
-                return false;
-            };
-            permit.forget();
-            self.counted += more;
-        }
-        true
-    }
-
-    pub(super) fn release(&mut self) {
-        self.bodies.add_permits(std::mem::take(&mut self.counted));
-    }
-}
-
-impl Drop for BodyMemory<'_> {
-    fn drop(&mut self) {
-        self.release();
     }
 }
 

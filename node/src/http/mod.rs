@@ -5,6 +5,7 @@
 
 mod admin;
 mod backup;
+mod bodies;
 mod connections;
 mod error;
 mod json;
@@ -31,7 +32,8 @@ use hyper::{Method, StatusCode};
 use crate::config::ReadMode;
 use crate::group::AdminCommand;
 use crate::router::Router;
-use connections::{AnswerMemory, BodyMemory, Connection};
+use bodies::Admission;
+use connections::{AnswerMemory, Connection};
 use error::Error;
 pub(crate) use listener::serve;
 pub(crate) use metrics::Metrics;
@@ -56,7 +58,7 @@ pub(crate) struct Limits {
     pub(crate) body_bytes: usize,
     /// Concurrent connections.
     pub(crate) connections: usize,
-    /// Timeout for receiving the head of a request, and again for its body.
+    /// Timeout for receiving the head of a request, and again for its body with the wait for its turn.
     pub(crate) timeout: Duration,
     /// Default for requests without `read`.
     pub(crate) reads: ReadMode,
@@ -69,8 +71,8 @@ impl Api {
         connection: Arc<Connection>,
     ) -> Response {
         let started = Instant::now();
-        let mut memory = connection.body_memory();
-        let result = match self.receive(request, &connection, &mut memory).await {
+        let mut admission = connection.admission();
+        let result = match self.receive(request, &connection, &mut admission).await {
             Ok(request) => {
                 let _executing = connection.execute();
                 self.dispatch(request).await
@@ -87,7 +89,7 @@ impl Api {
         &self,
         request: hyper::Request<Incoming>,
         connection: &Arc<Connection>,
-        memory: &mut BodyMemory<'_>,
+        admission: &mut Admission<'_>,
     ) -> Result<Request, Error> {
         let (parts, body) = request.into_parts();
         self.host_names.check(&parts, |host| {
@@ -95,7 +97,7 @@ impl Api {
             let mut hosts = members.values().map(|member| origin::host_of(&member.http));
             hosts.any(|member| member.eq_ignore_ascii_case(host))
         })?;
-        Request::read(parts, body, &self.limits, Arc::clone(connection), memory).await
+        Request::read(parts, body, &self.limits, Arc::clone(connection), admission).await
     }
 
     /// Waits until there is memory for an answer of about this length.

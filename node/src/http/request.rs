@@ -12,9 +12,10 @@ use hyper::http::request::Parts;
 use hyper::{Method, StatusCode};
 use percent_encoding::percent_decode_str;
 use serde::de::DeserializeOwned;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
-use super::connections::{BodyMemory, Connection, UNCOUNTED_BODY_LEN};
+use super::bodies::{Admission, UNCOUNTED_LEN};
+use super::connections::Connection;
 use super::error::Error;
 use super::{Limits, offload, parameters};
 use crate::config::ReadMode;
@@ -42,27 +43,20 @@ pub(super) struct Request {
 }
 
 impl Request {
-    /// Reads the body, within the limits of size and time.
+    /// Reads the body and waits for its turn, within the limits of size and time.
     pub(super) async fn read(
         parts: Parts,
         incoming: Incoming,
         limits: &Limits,
         connection: Arc<Connection>,
-        memory: &mut BodyMemory<'_>,
+        admission: &mut Admission<'_>,
     ) -> Result<Self, Error> {
         let body = if incoming.is_end_stream() {
             Bytes::new()
         } else if incoming.size_hint().lower() > limits.body_bytes as u64 {
             return Err(too_large(limits));
         } else {
-            let body = timeout(limits.timeout, collect(incoming, limits, memory));
-            body.await.unwrap_or_else(|_| {
-                Err(Error::new(
-                    StatusCode::REQUEST_TIMEOUT,
-                    "slow_body",
-                    "the body did not arrive in time",
-                ))
-            })?
+            collect(incoming, limits, admission).await?
         };
         parameters::check(&parts, &body)?;
         Ok(Request {
@@ -192,35 +186,81 @@ impl Request {
 async fn collect(
     mut incoming: Incoming,
     limits: &Limits,
-    memory: &mut BodyMemory<'_>,
+    admission: &mut Admission<'_>,
 ) -> Result<Bytes, Error> {
-    // More memory is allocated only for data that has arrived.
-    let announced = incoming.size_hint().lower() as usize;
-    let mut body = BytesMut::with_capacity(announced.min(UNCOUNTED_BODY_LEN));
-    while let Some(frame) = incoming.frame().await {
-        let frame =
-            frame.map_err(|error| Error::bad_request(format!("cannot read the body: {error}")))?;
-        let Ok(data) = frame.into_data() else {
-            continue;
+    let deadline = Instant::now() + limits.timeout;
+    let announced_len = incoming.size_hint().exact().map(|len| len as usize);
+    let whole_len = announced_len.unwrap_or(limits.body_bytes);
+    let mut body = BytesMut::with_capacity(announced_len.unwrap_or(0).min(UNCOUNTED_LEN));
+
+    loop {
+        let data = match timeout_at(deadline, next_data(&mut incoming)).await {
+            Ok(data) => data?,
+            // The client may have had too little of the time.
+            Err(_) if admission.has_queued => break,
+            Err(_) => return Err(slow_body()),
         };
-        if body.len() + data.len() > limits.body_bytes {
+        let Some(data) = data else {
+            let turn = timeout_at(deadline, admission.execute(body.len())).await;
+            return turn.map(|()| body.freeze()).map_err(|_| crowded());
+        };
+
+        let received_len = body.len() + data.len();
+        if received_len > limits.body_bytes {
             return Err(too_large(limits));
         }
-        if !memory.grow_to(body.len() + data.len()) {
-            drop((body, data));
-            memory.release();
-            discard(incoming).await;
-            return Err(Error::overloaded("too many large requests are in progress"));
+        let memory = admission.receive(received_len, whole_len);
+        if timeout_at(deadline, memory).await.is_err() {
+            break;
+        }
+
+        // Growing in steps would copy the body several times. Pages that are not written take no memory.
+        if received_len > body.capacity() {
+            body.reserve(
+                announced_len
+                    .unwrap_or(received_len)
+                    .saturating_sub(body.len()),
+            );
         }
         body.extend_from_slice(&data);
     }
-    Ok(body.freeze())
+
+    drop(body);
+    admission.release();
+    discard(incoming, limits).await;
+    Err(crowded())
+}
+
+/// None at the end of the body.
+async fn next_data(incoming: &mut Incoming) -> Result<Option<Bytes>, Error> {
+    while let Some(frame) = incoming.frame().await {
+        let frame =
+            frame.map_err(|error| Error::bad_request(format!("cannot read the body: {error}")))?;
+        if let Ok(data) = frame.into_data() {
+            return Ok(Some(data));
+        }
+    }
+    Ok(None)
 }
 
 /// Reads the rest of a body that is refused. Otherwise its connection would be reset, and the client could not tell that
 /// nothing was written.
-async fn discard(mut incoming: Incoming) {
-    while let Some(Ok(_)) = incoming.frame().await {}
+async fn discard(mut incoming: Incoming, limits: &Limits) {
+    let rest = async { while let Some(Ok(_)) = incoming.frame().await {} };
+    // A client that is too slow for this gets the reset.
+    let _ = timeout(limits.timeout, rest).await;
+}
+
+fn slow_body() -> Error {
+    Error::new(
+        StatusCode::REQUEST_TIMEOUT,
+        "slow_body",
+        "the body did not arrive in time",
+    )
+}
+
+fn crowded() -> Error {
+    Error::overloaded("too many large requests are ahead of this one")
 }
 
 fn parse_number<T: std::str::FromStr>(name: &str, text: Option<&str>) -> Result<Option<T>, Error> {

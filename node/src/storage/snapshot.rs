@@ -25,8 +25,8 @@ const MAGIC: &[u8; 8] = b"ORDEALSN";
 const FORMAT_VERSION: u32 = 1;
 /// Length of all chunks but the last.
 const CHUNK_LEN: usize = 256 << 10;
-/// Bytes written between two syncs. Syncing gigabytes at once would stall the log's syncs.
-const SYNC_LEN: u64 = 128 * CHUNK_LEN as u64;
+/// Bytes written between two syncs. The log's syncs wait behind them.
+const SYNC_LEN: u64 = 4 << 20;
 const END_LEN: u64 = 16;
 /// A longer header indicates damage.
 const HEADER_LEN_MAX: u32 = 1 << 24;

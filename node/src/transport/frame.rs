@@ -267,6 +267,14 @@ pub(crate) fn take(received: &mut BytesMut, len_max: usize) -> Result<Option<Fra
     decode(kind, payload.freeze()).map(Some)
 }
 
+/// The number of bytes that the first frame still lacks, or 0 while its header is incomplete.
+pub(super) fn missing_len(received: &[u8]) -> usize {
+    let claimed = received.first_chunk().map(|len| u32::from_le_bytes(*len));
+    claimed.map_or(0, |len| {
+        (HEADER_LEN + len as usize).saturating_sub(received.len())
+    })
+}
+
 /// Removes the next frame from the front of the buffer, and returns its kind and payload.
 pub(super) fn take_payload(
     received: &mut BytesMut,

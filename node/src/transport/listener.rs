@@ -1,7 +1,7 @@
 //! Connections from peers: verifies that the peer belongs to the cluster, and delivers its frames.
 
 use super::error::ConnectionError;
-use super::frame::{FRAME_LEN_MAX, Frame, HELLO_LEN_MAX, Hello, Lane, Welcome};
+use super::frame::{self, FRAME_LEN_MAX, Frame, HELLO_LEN_MAX, Hello, Lane, Welcome};
 use super::link::{PING_INTERVAL, set_socket_options};
 use super::peers::Incoming;
 use super::seal::Seal;
@@ -33,6 +33,8 @@ const FRAME_TIMEOUT: Duration = Duration::from_secs(60);
 const RECEIVING_INTERVAL: Duration = Duration::from_millis(50);
 /// The read buffer grows in blocks of this length. The commands of received entries refer to them.
 const BLOCK_LEN: usize = 64 << 10;
+/// It grows by at most this much more for a long frame.
+const GROWTH_LEN_MAX: usize = 4 << 20;
 /// A block with less free space than this is not used for further reads.
 const FREE_LEN_MIN: usize = 4 << 10;
 /// Maximum size of all incomplete frames together, apart from the first block of each.
@@ -194,9 +196,9 @@ async fn serve(
         if !incomplete.resize(received.len().saturating_sub(BLOCK_LEN)) {
             return ConnectionError::Rejected("too many incomplete frames");
         }
-        // The buffer grows with the data received, not with the length that a frame claims.
+        // Growing in small steps would copy a long frame several times. Its claim is only trusted up to a point.
         if received.capacity() - received.len() < FREE_LEN_MIN {
-            received.reserve(BLOCK_LEN);
+            received.reserve(frame::missing_len(&received).min(GROWTH_LEN_MAX) + BLOCK_LEN);
         }
         let deadline = frame_deadline.min(Instant::now() + SILENCE_MAX);
         match timeout_at(deadline, stream.io().read_buf(&mut received)).await {

@@ -228,7 +228,7 @@ impl State {
 
     /// Writes the complete frames. Returns false if the socket does not accept all of them.
     fn write_to_socket(&mut self, stream: &TcpStream) -> io::Result<bool> {
-        /// Larger buffers are freed after use.
+        /// A larger buffer is freed once there is no use for its size.
         const KEEP_LEN_MAX: usize = 4 << 20;
         // On a link that never catches up, the sent bytes would pile up.
         if self.sent > KEEP_LEN_MAX.max(self.bytes.len() / 2) {
@@ -248,7 +248,7 @@ impl State {
         self.last_written = Instant::now();
         if self.open.is_none() {
             self.sent = 0;
-            if self.bytes.capacity() > KEEP_LEN_MAX {
+            if self.bytes.capacity() > KEEP_LEN_MAX.max(64 * self.bytes.len()) {
                 self.bytes = Vec::new();
             } else {
                 self.bytes.clear();

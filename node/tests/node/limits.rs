@@ -113,3 +113,24 @@ async fn concurrent_small_and_large_writes_are_applied_in_order() {
         join_all(clients).await;
     }
 }
+
+#[tokio::test]
+async fn a_burst_of_large_values_that_exceeds_the_memory_for_bodies_is_queued_and_not_refused() {
+    const WRITES: usize = 160;
+    let cluster = Cluster::start(1, &["--timeout-ms=120000"]).await;
+    cluster.put(1, "k", json!(0)).await;
+
+    let value = bytes::Bytes::from(vec![b'x'; 1_000_000]);
+    let writes = (0..WRITES).map(async |_| {
+        let request = cluster.request(1, "PUT", "/kv/k").body(value.clone());
+        let patience = std::time::Duration::from_secs(120);
+        request
+            .timeout(patience)
+            .send()
+            .await
+            .unwrap()
+            .status()
+            .as_u16()
+    });
+    assert_eq!(join_all(writes).await, [200; WRITES]);
+}

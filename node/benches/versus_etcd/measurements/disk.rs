@@ -21,15 +21,15 @@ pub(crate) fn describe(scratch: &Path) -> Result<()> {
         Ok(started.elapsed().as_secs_f64())
     };
 
-    // The first pass allocates the file. Later ones overwrite it, as a log does with its segments.
+    // The first pass allocates the file, as a snapshot or a growing log does. Later ones overwrite it.
     let large_len = 1 << 20;
-    seconds_for(FILE_LEN / large_len as u64, large_len)?;
-    let large = seconds_for(FILE_LEN / large_len as u64, large_len)?;
-    let small = seconds_for(SMALL_WRITES, 4096)?;
+    let rate = |seconds: f64| FILE_LEN as f64 / 1e6 / seconds;
+    let new = rate(seconds_for(FILE_LEN / large_len as u64, large_len)?);
+    let overwritten = rate(seconds_for(FILE_LEN / large_len as u64, large_len)?);
+    let small_ms = seconds_for(SMALL_WRITES, 4096)? * 1e3 / SMALL_WRITES as f64;
     println!(
-        "disk: {:.0} MB/s in synced writes of 1 MB; {:.2} ms for a synced write of 4 kB",
-        FILE_LEN as f64 / 1e6 / large,
-        small * 1e3 / SMALL_WRITES as f64
+        "disk: in synced writes of 1 MB, {new:.0} MB/s to a new file and {overwritten:.0} MB/s over an old one; \
+         {small_ms:.2} ms for a synced write of 4 kB"
     );
     Ok(())
 }

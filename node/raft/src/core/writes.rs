@@ -5,10 +5,7 @@ use std::collections::VecDeque;
 use crate::entry::HardState;
 use crate::message::Envelope;
 use crate::ready::WriteTag;
-
-/// What even a slow disk writes within an election timeout. A write with more ahead of it gets more time, since a burst of large
-/// entries must not cost the leadership.
-const BYTES_PER_TIMEOUT: usize = 16 << 20;
+use crate::slow_disk::time_to_write;
 
 /// All writes since the node started.
 #[derive(Debug)]
@@ -67,8 +64,7 @@ impl Writes {
     /// True if the oldest write has been in flight for longer than `timeout` ticks, plus the time for its backlog.
     pub(crate) fn is_overdue(&self, now: u64, timeout: u64) -> bool {
         self.in_flight.front().is_some_and(|oldest| {
-            let timeouts = 1 + (oldest.backlog_bytes / BYTES_PER_TIMEOUT) as u64;
-            now > oldest.started_at + timeouts * timeout
+            now > oldest.started_at + time_to_write(oldest.backlog_bytes, timeout)
         })
     }
 
@@ -109,12 +105,13 @@ impl Writes {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::slow_disk::BYTES_PER_TIMEOUT;
 
     /// The election timeout, in ticks.
     const TIMEOUT: u64 = 10;
     const SMALL_BYTES: usize = 1;
     /// A backlog of this size gets two further timeouts.
-    const LARGE_BYTES: usize = 2 * BYTES_PER_TIMEOUT;
+    const LARGE_BYTES: usize = 2 * BYTES_PER_TIMEOUT as usize;
 
     fn start(writes: &mut Writes, bytes: usize, now: u64) -> WriteTag {
         let (tag, _messages) = writes.start(HardState::default(), bytes, now);

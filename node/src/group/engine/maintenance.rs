@@ -145,7 +145,7 @@ impl Engine {
     /// Transfers leadership away if a write has been in progress for an election timeout:
     /// heartbeats alone do not make a useful leader.
     pub(super) fn check_disk_stall(&mut self) {
-        let stalled = self.wal.stalled_for() > self.election_timeout();
+        let stalled = self.wal.is_stalled(self.election_timeout());
         if stalled && !self.disk_stalled && self.replicas.iter().any(|replica| replica.leads) {
             tracing::warn!("the disk does not respond: handing leadership over");
             self.transfer_all();

@@ -91,8 +91,9 @@ impl Disk for CrashDisk {
         sequence: u64,
         len: u64,
         spare: Option<&Path>,
+        allocation: segment::Allocation,
     ) -> Result<File, StorageError> {
-        let file = RealDisk.prepare(dir, sequence, len, spare)?;
+        let file = RealDisk.prepare(dir, sequence, len, spare, allocation)?;
         // Preparing a segment syncs it, even when a spare is recycled.
         let inode = file.metadata().expect("just made").ino();
         self.state.lock().synced.remove(&inode);

@@ -29,6 +29,7 @@ impl Disk for Faulty {
         sequence: u64,
         len: u64,
         spare: Option<&Path>,
+        allocation: segment::Allocation,
     ) -> Result<File, StorageError> {
         // Recycling a spare needs no space.
         if spare.is_none() && self.full.load(Ordering::Relaxed) {
@@ -36,7 +37,7 @@ impl Disk for Faulty {
             let error = io::Error::from(io::ErrorKind::StorageFull);
             return Err(StorageError::io("prepare", &path, error));
         }
-        RealDisk.prepare(dir, sequence, len, spare)
+        RealDisk.prepare(dir, sequence, len, spare, allocation)
     }
 }
 
@@ -196,7 +197,8 @@ fn a_large_batch_only_counts_as_a_stall_once_a_slow_disk_would_have_written_it()
 
     let (hang, began) = (disk.0.lock(), std::time::Instant::now());
     wal.append(1, batch, || {});
-    while wal.stalled_for().is_zero() {
+    // Ten megabytes get nearly a second timeout.
+    while !wal.is_stalled(std::time::Duration::from_millis(260)) {
         std::thread::sleep(std::time::Duration::from_millis(5));
     }
     let waited = began.elapsed();

@@ -148,3 +148,29 @@ fn a_large_entry_survives_changes_of_the_segment_length() {
         large
     );
 }
+
+#[test]
+fn a_log_of_large_batches_reserves_its_segments_reuses_them_all_and_is_recovered() {
+    const LARGE_SEGMENT_LEN: u64 = 256 << 10;
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut log = writer(dir.path(), LARGE_SEGMENT_LEN, Arc::new(SkipSync));
+    let append = |log: &mut Writer, index| {
+        let record = Record::Entries(vec![entry(index, 1, 100_000)]);
+        log.write([(0, record)]).expect("written");
+    };
+
+    (1..=20).for_each(|index| append(&mut log, index));
+    let marker = Record::Snapshot(meta(20, 1));
+    log.write([(0, marker)]).expect("written");
+    while log.clean().expect("cleaned") {}
+    let (_, spares) = segment::list(dir.path()).expect("a folder");
+    assert!(spares.len() >= 8, "{spares:?}");
+
+    // These fill the spares, and then new segments.
+    (21..=50).for_each(|index| append(&mut log, index));
+    drop(log);
+    let recovered = recover(dir.path()).expect("valid");
+    let expected: Vec<_> = (21..=50).map(|index| entry(index, 1, 100_000)).collect();
+    assert!(recovered.report.torn.is_none());
+    assert!(recovered.restored[&0].entries == expected);
+}

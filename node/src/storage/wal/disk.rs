@@ -30,8 +30,9 @@ pub(crate) trait Disk: Send + Sync + 'static {
         sequence: u64,
         len: u64,
         spare: Option<&Path>,
+        allocation: segment::Allocation,
     ) -> Result<File, StorageError> {
-        segment::prepare(dir, sequence, len, spare)
+        segment::prepare(dir, sequence, len, spare, allocation)
     }
 }
 

@@ -1,8 +1,8 @@
 //! The write-ahead log of all groups, and the thread that writes it.
 //!
 //! Groups hand their writes over to the thread. It takes all that are waiting, writes and syncs
-//! them as one batch, and then calls their callbacks in order. So the number of syncs does not grow
-//! with the load. Votes, entries and snapshot markers share one file and therefore have one order.
+//! them in batches of some megabytes, and then calls their callbacks in order. So the number of syncs does not grow
+//! with the number of writes. Votes, entries and snapshot markers share one file and therefore have one order.
 
 pub(super) mod disk;
 pub(super) mod live_records;
@@ -94,13 +94,20 @@ type Callback = Box<dyn FnOnce() + Send>;
 
 type Queue = Vec<(GroupId, Append, Callback)>;
 
+/// The writes that the log's thread has taken at once.
+#[derive(Clone, Copy)]
+struct Batch {
+    started: Instant,
+    entry_bytes: usize,
+}
+
 struct Shared {
     queue: Mutex<Queue>,
     wake: Condvar,
     after_batch: OnceLock<Box<dyn Fn() + Send + Sync>>,
-    started: Instant,
-    /// Microseconds from `started` to the time when the write in progress should be done, plus one; 0 if idle.
-    due_us: AtomicU64,
+    in_progress: Mutex<Option<Batch>>,
+    /// Size of all entries that were written since the start.
+    entry_bytes: AtomicU64,
     flags: Arc<Flags>,
     command_len_max: usize,
 }
@@ -125,8 +132,8 @@ impl Wal {
             queue: Mutex::default(),
             wake: Condvar::new(),
             after_batch: OnceLock::new(),
-            started: Instant::now(),
-            due_us: AtomicU64::new(0),
+            in_progress: Mutex::new(None),
+            entry_bytes: AtomicU64::new(0),
             flags: Arc::clone(&writer.flags),
             command_len_max: writer.record_len_max() / 2,
         });
@@ -203,16 +210,18 @@ impl Wal {
         self.shared.flags.sealed_bytes.load(Ordering::Relaxed)
     }
 
-    /// For how long the write in progress is overdue.
-    pub(crate) fn stalled_for(&self) -> Duration {
-        match self.shared.due_us.load(Ordering::Relaxed) {
-            0 => Duration::ZERO,
-            due_us => self
-                .shared
-                .started
-                .elapsed()
-                .saturating_sub(Duration::from_micros(due_us - 1)),
-        }
+    /// True if the write in progress has taken longer than even a slow disk would.
+    pub(crate) fn is_stalled(&self, election_timeout: Duration) -> bool {
+        let timeout_ms = election_timeout.as_millis() as u64;
+        self.shared.in_progress.lock().is_some_and(|batch| {
+            let allowed_ms = raft::time_to_write(batch.entry_bytes, timeout_ms);
+            batch.started.elapsed() > Duration::from_millis(allowed_ms)
+        })
+    }
+
+    /// Grows whenever a group writes entries.
+    pub(crate) fn entry_bytes(&self) -> u64 {
+        self.shared.entry_bytes.load(Ordering::Relaxed)
     }
 
     /// Completes the waiting writes, marks the log as closed, and ends the thread. If the disk is
@@ -266,36 +275,59 @@ fn serve(shared: &Shared, writer: &mut Writer) -> Result<(), StorageError> {
         if appends.is_empty() && !more_cleaning {
             writer.sync_mark()?;
         }
-        let due = shared.started.elapsed() + time_to_write(&appends);
-        shared
-            .due_us
-            .store(due.as_micros() as u64 + 1, Ordering::Relaxed);
-        let mut callbacks = Vec::with_capacity(appends.len());
-        for (group, append, callback) in appends.drain(..) {
-            append.records(group, &mut records);
-            callbacks.push(callback);
-        }
-        let len_max = writer.record_len_max();
-        writer.write(writer::split(records.drain(..), len_max))?;
-        shared.due_us.store(0, Ordering::Relaxed);
-        for callback in callbacks {
-            callback();
-        }
-        if let Some(hook) = shared.after_batch.get() {
-            hook();
+        loop {
+            write_batch(shared, writer, &mut appends, &mut records)?;
+            if appends.is_empty() {
+                break;
+            }
         }
         more_cleaning = writer.clean()?;
         writer.meters.segments.set(writer.segments() as f64);
     }
 }
 
-/// The time that even a slow disk needs at most. A batch that is only large must not count as a stall, which costs the leadership.
-fn time_to_write(appends: &Queue) -> Duration {
-    const SLOW_DISK_BYTES_PER_SECOND: f64 = 20e6;
+/// Takes the first of the `appends`, syncs them together, and calls their callbacks. `records` is an empty buffer.
+fn write_batch(
+    shared: &Shared,
+    writer: &mut Writer,
+    appends: &mut Queue,
+    records: &mut Vec<(GroupId, Record)>,
+) -> Result<(), StorageError> {
+    /// A batch ends with the write that reaches this size. A longer one would save little, and until its end the leader would
+    /// get no acknowledgement that lets it send more.
+    const ENTRY_BYTES_ENOUGH: usize = 2 << 20;
 
-    let entries = appends.iter().flat_map(|(_, append, _)| &append.entries);
-    let bytes: usize = entries.map(Entry::size_bytes).sum();
-    Duration::from_secs_f64(bytes as f64 / SLOW_DISK_BYTES_PER_SECOND)
+    let (mut count, mut entry_bytes) = (0, 0);
+    while count < appends.len() && entry_bytes < ENTRY_BYTES_ENOUGH {
+        let (_, append, _) = &appends[count];
+        entry_bytes += append.entries.iter().map(Entry::size_bytes).sum::<usize>();
+        count += 1;
+    }
+    let mut callbacks = Vec::with_capacity(count);
+    for (group, append, callback) in appends.drain(..count) {
+        append.records(group, records);
+        callbacks.push(callback);
+    }
+
+    let started = Instant::now();
+    *shared.in_progress.lock() = Some(Batch {
+        started,
+        entry_bytes,
+    });
+    shared
+        .entry_bytes
+        .fetch_add(entry_bytes as u64, Ordering::Relaxed);
+    let len_max = writer.record_len_max();
+    writer.write(writer::split(records.drain(..), len_max))?;
+    *shared.in_progress.lock() = None;
+
+    for callback in callbacks {
+        callback();
+    }
+    if let Some(hook) = shared.after_batch.get() {
+        hook();
+    }
+    Ok(())
 }
 
 /// Waits for writes, unless there is other work, and takes them. Returns true if the log is

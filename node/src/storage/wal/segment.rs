@@ -2,12 +2,15 @@
 //!
 //! A segment is filled with zeros and synced before it is used, and recycled when no live record is
 //! left in it. Overwriting allocated blocks is faster than appending, because `fdatasync` needs no
-//! journal commit: it took about two thirds of the time on the disks measured.
+//! journal commit: it took about two thirds of the time on the disks measured. That does not
+//! outweigh writing every byte twice if the batches are large, so then the space is only reserved.
 
 use super::record::{self, BatchEncoder, Record};
 use crate::encoding::GroupId;
 use crate::storage::error::StorageError;
 use crate::storage::file::{list_files, open_or_create, sync_dir};
+use rustix::fs::{FallocateFlags, fallocate};
+use rustix::io::Errno;
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -20,6 +23,26 @@ pub(crate) const HEADER_LEN: u64 = 4096;
 const MAGIC: &[u8; 8] = b"ORDEALWL";
 /// Linux caches a file in folios as large as its first writes, and each sync walks a whole folio.
 const ZEROS_LEN: usize = 1 << 14;
+/// Batches of this average length are large.
+const LARGE_BATCH_LEN: u64 = 32 << 10;
+
+/// How a new segment gets its space. It reads as zeros either way.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Allocation {
+    Written,
+    Reserved,
+}
+
+impl Allocation {
+    /// The best one for more batches like these.
+    pub(super) fn after(batches: u64, total_len: u64) -> Allocation {
+        if total_len >= batches * LARGE_BATCH_LEN {
+            Allocation::Reserved
+        } else {
+            Allocation::Written
+        }
+    }
+}
 
 pub(crate) fn path(dir: &Path, sequence: u64) -> PathBuf {
     dir.join(format!("{sequence:016x}.wal"))
@@ -51,13 +74,14 @@ pub(super) fn open(path: &Path) -> Result<File, StorageError> {
 
 /// Prepares a segment for writing: allocates, initializes and syncs it.
 ///
-/// Recycles the file `spare` if there is one, and otherwise creates a file filled with zeros. If
+/// Recycles the file `spare` if there is one, and otherwise creates a file of zeros. If
 /// the disk is full, no file is left behind.
 pub(crate) fn prepare(
     dir: &Path,
     sequence: u64,
     len: u64,
     spare: Option<&Path>,
+    allocation: Allocation,
 ) -> Result<File, StorageError> {
     let target = path(dir, sequence);
     let temporary = match spare {
@@ -68,7 +92,7 @@ pub(crate) fn prepare(
         let file = open_or_create(&temporary)?;
         // A spare segment may have another length.
         let allocated = file.metadata()?.len();
-        fill(&file, allocated.min(len), len)?;
+        allocate(&file, allocated.min(len), len, allocation)?;
         file.set_len(len)?;
         file.write_all_at(&header(sequence), 0)?;
         file.sync_all()?;
@@ -83,6 +107,17 @@ pub(crate) fn prepare(
     })?;
     sync_dir(dir)?;
     Ok(file)
+}
+
+fn allocate(file: &File, from: u64, to: u64, allocation: Allocation) -> io::Result<()> {
+    if allocation == Allocation::Written || from == to {
+        return fill(file, from, to);
+    }
+    match fallocate(file, FallocateFlags::empty(), from, to - from) {
+        // Some file systems, such as NFS 3, cannot reserve space.
+        Err(Errno::OPNOTSUPP) => fill(file, from, to),
+        reserved => Ok(reserved?),
+    }
 }
 
 fn fill(file: &File, from: u64, to: u64) -> io::Result<()> {

@@ -7,7 +7,7 @@ use super::disk::Disk;
 use super::live_records::LiveRecords;
 use super::record::{BatchEncoder, HEADER_LEN as RECORD_HEADER_LEN, Record};
 use super::recovery::LogEnd;
-use super::segment;
+use super::segment::{self, Allocation};
 use super::synced::SyncedMark;
 use crate::bugs::failpoint::Failpoint;
 use crate::encoding::{self, GroupId};
@@ -28,6 +28,8 @@ use std::time::{Duration, Instant};
 const RESERVE_LEN: u64 = 3 * RECORD_HEADER_LEN as u64;
 /// Number of old segments kept to be recycled; more are deleted.
 const SPARES_MAX: usize = 2;
+/// The same while batches are large. They fill this many within seconds, and deleting a file holds the log up.
+const SPARES_MAX_FOR_LARGE_BATCHES: usize = 16;
 /// Shorter logs are not cleaned.
 const CLEAN_SEGMENTS_MIN: usize = 4;
 /// Bytes copied at a time, since other writes have to wait.
@@ -36,7 +38,7 @@ const COPY_LEN_MAX: u64 = 1 << 20;
 const RECYCLE_SEGMENTS_MAX: u64 = 8;
 /// How long to wait before retrying on a full disk.
 const FULL_RETRY: Duration = Duration::from_millis(100);
-/// Larger buffers are freed after use.
+/// A larger buffer is freed once a batch has no use for its size.
 const BUFFER_LEN_MAX: usize = 4 << 20;
 
 /// State that the writer shares with other threads.
@@ -58,6 +60,8 @@ struct Active {
     sequence: u64,
     offset: u64,
     len: u64,
+    /// The number of its first batch since the log was opened.
+    first_batch: u64,
 }
 
 pub(crate) struct Writer {
@@ -108,7 +112,13 @@ impl Writer {
         let file = if existing.contains(&end.active) {
             segment::open(&path)?
         } else {
-            disk.prepare(dir, end.active, segment_len, spares.pop().as_deref())?
+            disk.prepare(
+                dir,
+                end.active,
+                segment_len,
+                spares.pop().as_deref(),
+                Allocation::Written,
+            )?
         };
         let len = file_len(&file, &path)?;
         if end.has_torn_records {
@@ -131,6 +141,7 @@ impl Writer {
                 sequence: end.active,
                 offset: end.offset,
                 len,
+                first_batch: end.batch,
             },
             sealed: end.sealed.iter().copied().collect(),
             spares,
@@ -275,7 +286,7 @@ impl Writer {
         self.meters.bytes.increment(len as u64);
         self.active.offset += len as u64;
         self.batch += 1;
-        if bytes.capacity() <= BUFFER_LEN_MAX {
+        if bytes.capacity() <= BUFFER_LEN_MAX.max(16 * len) {
             self.buffer = bytes;
         }
         Ok(())
@@ -294,6 +305,9 @@ impl Writer {
             }
             self.poll_preparer(FULL_RETRY)?;
         };
+        let batches = self.batch - self.active.first_batch;
+        self.preparer.allocation = Allocation::after(batches, self.active.offset);
+
         let sequence = self.active.sequence + 1;
         let path = segment::path(&self.dir, sequence);
         let len = file_len(&file, &path)?;
@@ -302,6 +316,7 @@ impl Writer {
             sequence,
             offset: segment::HEADER_LEN,
             len,
+            first_batch: self.batch,
         };
         self.preparer.request(sequence + 1, self.spares.pop());
         self.start_cleaning();
@@ -342,10 +357,14 @@ impl Writer {
         if oldest <= self.sealed[0] {
             return Ok(());
         }
+        let spares_max = match self.preparer.allocation {
+            Allocation::Written => SPARES_MAX,
+            Allocation::Reserved => SPARES_MAX_FOR_LARGE_BATCHES,
+        };
         let end = oldest.min(self.sealed[0] + RECYCLE_SEGMENTS_MAX);
         while let Some(&sequence) = self.sealed.front().filter(|&&sequence| sequence < end) {
             let path = segment::path(&self.dir, sequence);
-            if self.spares.len() < SPARES_MAX && !self.is_frugal() {
+            if self.spares.len() < spares_max && !self.is_frugal() {
                 let spare = segment::spare_path(&self.dir, sequence);
                 fs::rename(&path, &spare).map_err(|e| StorageError::io("rename", &path, e))?;
                 self.spares.push(spare);
@@ -420,22 +439,25 @@ fn clear(disk: &dyn Disk, file: &File, from: u64, to: u64) -> std::io::Result<()
 /// Prepares segments in a thread of its own, one at a time.
 struct Preparer {
     /// `None` ends the thread.
-    requests: Option<Sender<(u64, Option<PathBuf>)>>,
+    requests: Option<Sender<(u64, Option<PathBuf>, Allocation)>>,
     thread: Option<JoinHandle<()>>,
     results: Receiver<Result<File, StorageError>>,
     ready: Option<File>,
     full_since: Option<Instant>,
+    /// For the segments that are requested from now on.
+    allocation: Allocation,
 }
 
 impl Preparer {
     fn start(dir: PathBuf, disk: Arc<dyn Disk>, segment_len: u64) -> Preparer {
-        let (requests, requested) = channel::<(u64, Option<PathBuf>)>();
+        let (requests, requested) = channel::<(u64, Option<PathBuf>, Allocation)>();
         let (send, results) = channel();
         let thread = std::thread::Builder::new()
             .name("log-segments".into())
             .spawn(move || {
-                while let Ok((sequence, spare)) = requested.recv() {
-                    let file = disk.prepare(&dir, sequence, segment_len, spare.as_deref());
+                while let Ok((sequence, spare, allocation)) = requested.recv() {
+                    let file =
+                        disk.prepare(&dir, sequence, segment_len, spare.as_deref(), allocation);
                     if send.send(file).is_err() {
                         return;
                     }
@@ -448,13 +470,14 @@ impl Preparer {
             results,
             ready: None,
             full_since: None,
+            allocation: Allocation::Written,
         }
     }
 
     fn request(&mut self, sequence: u64, spare: Option<PathBuf>) {
         self.full_since = None;
         let requests = self.requests.as_ref().expect("only taken on drop");
-        let sent = requests.send((sequence, spare));
+        let sent = requests.send((sequence, spare, self.allocation));
         sent.expect("the thread lives as long as the sender");
     }
 
