@@ -99,32 +99,38 @@ async fn unfinished_bodies_cannot_fill_the_memory() {
 }
 
 #[tokio::test]
-async fn a_large_request_that_finds_no_memory_is_refused_and_keeps_its_connection() {
-    let cluster = Cluster::start(1, &["--timeout-ms", "60000"]).await;
-    let connect = async || TcpStream::connect(&cluster.node(1).http).await.unwrap();
-    let mut request = b"PUT /kv/k HTTP/1.1\r\ncontent-length: 1000000\r\n\r\n".to_vec();
-    request.resize(request.len() + 1_000_000, b'x');
-    let mut unfinished = Vec::new();
-    for _ in 0..200 {
-        let mut socket = connect().await;
-        socket
-            .write_all(&request[..request.len() - 1])
-            .await
-            .unwrap();
-        unfinished.push(socket);
-    }
+async fn a_large_request_that_does_not_get_its_turn_is_refused_and_keeps_its_connection() {
+    // No write can finish, and the leader stays until the first ones have timed out.
+    let cluster = Cluster::start(3, &["--timeout-ms=5000", "--election-ticks=600"]).await;
+    let leader = cluster.leader().await;
+    let followers = (1..=3).filter(|id| *id != leader);
+    followers.for_each(|id| cluster.freeze(id));
 
-    let mut client = connect().await;
-    let mut refusals = 0;
-    for _ in 0..100 {
-        client.write_all(&request).await.unwrap();
+    let mut put = b"PUT /kv/k HTTP/1.1\r\ncontent-length: 1000000\r\n\r\n".to_vec();
+    put.resize(put.len() + 1_000_000, b'x');
+    let status_of = async |socket: &mut TcpStream, request: &[u8]| {
+        socket.write_all(request).await.ok()?;
         let mut response = Vec::new();
-        while !response.ends_with(b"}") && !response.ends_with(b"}\n") {
-            assert_ne!(client.read_buf(&mut response).await.unwrap(), 0);
+        while !response.trim_ascii_end().ends_with(b"}") {
+            socket
+                .read_buf(&mut response)
+                .await
+                .ok()
+                .filter(|len| *len > 0)?;
         }
-        refusals += usize::from(response.starts_with(b"HTTP/1.1 503"));
-    }
-    assert!(refusals > 1);
+        Some(String::from_utf8_lossy(&response[9..12]).into_owned())
+    };
+    let clients = (0..100).map(async |_| {
+        let mut socket = TcpStream::connect(&cluster.node(leader).http).await.ok()?;
+        let first = status_of(&mut socket, &put).await?;
+        let second = status_of(&mut socket, b"GET /health HTTP/1.1\r\n\r\n").await?;
+        Some([first, second])
+    });
+
+    // Twice 16 bodies can get a turn in that time. A busy machine may lose some of the others.
+    let answers = futures::future::join_all(clients).await;
+    let refused = answers.iter().flatten().filter(|it| *it == &["503", "200"]);
+    assert!(refused.count() > 20, "{answers:?}");
 }
 
 #[tokio::test]
