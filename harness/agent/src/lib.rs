@@ -18,6 +18,7 @@ mod relay;
 pub mod requests;
 mod rules;
 mod server;
+mod supervision;
 mod triggers;
 mod xattrs;
 

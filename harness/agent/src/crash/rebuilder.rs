@@ -8,6 +8,8 @@ use std::fs::{self, File};
 use std::io::{BufRead, Read, Seek, SeekFrom, Write};
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use rustix::io::Errno;
@@ -16,9 +18,16 @@ use serde::{Deserialize, Serialize};
 
 use super::State;
 use super::image::Images;
+use crate::supervision::{SUPERVISED, is_plain_exit};
 
 /// How much of the end of a log is returned.
 const LOG_BYTES_MAX: u64 = 256 << 10;
+
+/// A daemon that expects a supervisor is started again after this time, as in a real run.
+const RESTART_DELAY: Duration = Duration::from_secs(1);
+
+/// How often the daemons are looked after while no request arrives.
+const SUPERVISION_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -45,7 +54,7 @@ pub struct Launch {
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Status {
     /// The daemons that have exited on their own since the last restore: the index of each, and its exit
-    /// code or 128 plus the number of the signal.
+    /// code or 128 plus the number of the signal. Exits that a supervisor would answer with a start do not count.
     pub exits: Vec<(usize, u8)>,
     pub logs: Vec<String>,
 }
@@ -56,6 +65,8 @@ struct Rebuilder {
     /// The indexes of the running daemons.
     running: Vec<(Pid, usize)>,
     exits: Vec<(usize, u8)>,
+    /// When to start a daemon again, and its index.
+    restarts: Vec<(Instant, usize)>,
 }
 
 pub(crate) fn serve(recording: &str) -> Result<()> {
@@ -69,23 +80,47 @@ pub(crate) fn serve(recording: &str) -> Result<()> {
         daemons: Vec::new(),
         running: Vec::new(),
         exits: Vec::new(),
+        restarts: Vec::new(),
     };
-    let mut answer_all = || {
-        for line in std::io::stdin().lock().lines() {
-            let reply = rebuilder.answer(serde_json::from_str(&line?)?);
-            let reply = serde_json::to_string(&reply.map_err(|error| format!("{error:#}")))?;
-            std::io::stdout().write_all((reply + "\n").as_bytes())?;
-        }
-        anyhow::Ok(())
-    };
-    let answered = answer_all();
+    let answered = rebuilder.answer_all();
     rebuilder.kill().and(answered)
 }
 
 impl Rebuilder {
+    fn answer_all(&mut self) -> Result<()> {
+        let (sender, lines) = mpsc::channel();
+        std::thread::spawn(move || {
+            let mut lines = std::io::stdin().lock().lines();
+            lines.try_for_each(|line| sender.send(line))
+        });
+
+        loop {
+            let line = match lines.recv_timeout(SUPERVISION_INTERVAL) {
+                Ok(line) => line?,
+                Err(RecvTimeoutError::Disconnected) => return Ok(()),
+                Err(RecvTimeoutError::Timeout) => {
+                    self.supervise()?;
+                    continue;
+                }
+            };
+            let reply = self.answer(serde_json::from_str(&line)?);
+            let reply = serde_json::to_string(&reply.map_err(|error| format!("{error:#}")))?;
+            std::io::stdout().write_all((reply + "\n").as_bytes())?;
+        }
+    }
+
+    /// Notes the exits so far, and makes the restarts that are due.
+    fn supervise(&mut self) -> Result<()> {
+        while self.reap(WaitOptions::NOHANG)? {}
+
+        let now = Instant::now();
+        let due: Vec<_> = self.restarts.extract_if(.., |(at, _)| *at <= now).collect();
+        due.into_iter().try_for_each(|(_, index)| self.start(index))
+    }
+
     fn answer(&mut self, requests: Vec<Request>) -> Result<Status> {
         let mut logs = Vec::new();
-        while self.reap(WaitOptions::NOHANG)? {}
+        self.supervise()?;
         for request in requests {
             match request {
                 Request::Daemons(daemons) => self.daemons = daemons,
@@ -97,7 +132,9 @@ impl Rebuilder {
                         open_log(daemon)?.set_len(0)?;
                     }
                 }
-                Request::Start => self.start()?,
+                Request::Start => {
+                    (0..self.daemons.len()).try_for_each(|index| self.start(index))?
+                }
                 Request::Kill => self.kill()?,
                 Request::Logs => logs = self.daemons.iter().map(read_log).collect::<Result<_>>()?,
             }
@@ -106,22 +143,21 @@ impl Rebuilder {
         Ok(Status { exits, logs })
     }
 
-    fn start(&mut self) -> Result<()> {
-        for (index, daemon) in self.daemons.iter().enumerate() {
-            let (program, arguments) = daemon.argv.split_first().context("an empty command")?;
-            let (log, mut command) = (open_log(daemon)?, Command::new(program));
-            command
-                .args(arguments)
-                .envs(&daemon.env)
-                .current_dir(&daemon.cwd);
-            command
-                .stdin(Stdio::null())
-                .stdout(log.try_clone()?)
-                .stderr(log);
-            let child = command.process_group(0).spawn();
-            let child = child.with_context(|| format!("cannot run {program}"))?;
-            self.running.push((Pid::from_child(&child), index));
-        }
+    fn start(&mut self, index: usize) -> Result<()> {
+        let daemon = &self.daemons[index];
+        let (program, arguments) = daemon.argv.split_first().context("an empty command")?;
+        let (log, mut command) = (open_log(daemon)?, Command::new(program));
+        command
+            .args(arguments)
+            .envs(&daemon.env)
+            .current_dir(&daemon.cwd);
+        command
+            .stdin(Stdio::null())
+            .stdout(log.try_clone()?)
+            .stderr(log);
+        let child = command.process_group(0).spawn();
+        let child = child.with_context(|| format!("cannot run {program}"))?;
+        self.running.push((Pid::from_child(&child), index));
         Ok(())
     }
 
@@ -136,8 +172,14 @@ impl Rebuilder {
         let is_ours = signal == Some(libc::SIGKILL) && !options.contains(WaitOptions::NOHANG);
         let code = status.exit_status().or(signal.map(|it| 128 + it));
         for (_, index) in self.running.extract_if(.., |it| it.0 == pid) {
-            self.exits
-                .extend(code.filter(|_| !is_ours).map(|it| (index, it as u8)));
+            let Some(code) = code.filter(|_| !is_ours).map(|code| code as u8) else {
+                continue;
+            };
+            if self.daemons[index].env.contains_key(SUPERVISED) && is_plain_exit(code) {
+                self.restarts.push((Instant::now() + RESTART_DELAY, index));
+            } else {
+                self.exits.push((index, code));
+            }
         }
         Ok(true)
     }
@@ -154,6 +196,7 @@ impl Rebuilder {
                 let _ = process::kill_process(child, Signal::KILL);
             }
             if !self.reap(WaitOptions::empty())? {
+                self.restarts.clear();
                 return Ok(());
             }
         }

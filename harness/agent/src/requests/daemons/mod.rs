@@ -26,12 +26,12 @@ use serde::{Deserialize, Serialize};
 pub use container::AgeOfJob;
 pub use exits::{AwaitEnd, AwaitExit, Exit, ReadExitOutput};
 pub use family::{Activity, MeasureActivity};
-pub use parent::SUPERVISED;
 pub(crate) use pidfile::Pidfile;
 pub use private_files::WriteDaemonFile;
 pub use records::{DaemonRecords, ForgetDaemon, ListDaemons, RecallDaemon, RegisterDaemon};
 
 use crate::requests::{Effect, Exchange, Request};
+pub use crate::supervision::SUPERVISED;
 
 /// The state of a daemon, with its process id while it exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -17,12 +17,10 @@ use super::whole_syncs;
 use crate::requests::OWN_PROGRAM;
 use crate::requests::host::processes::Process;
 use crate::requests::host::{bell, paths, tools, volatile};
+use crate::supervision::{SUPERVISED, is_plain_exit};
 
 const FORKED: &str = "ordeal: the program has exited and left processes in the background, which were killed. \
     A daemon must stay in the foreground; give it its option for that, such as --foreground or --daemonize=no\n";
-
-/// The variable in a daemon's command that has its parent start it again after each exit that is no crash.
-pub const SUPERVISED: &str = "ORDEAL_SUPERVISED";
 
 fn this_process() -> Result<Process> {
     Process::with_id(std::process::id()).context("cannot read /proc")
@@ -80,7 +78,7 @@ pub(crate) fn run(pidfile: &str, is_meant_to_run: fn(&str) -> Result<bool>) -> R
         let is_expected = daemon.was_told(process, code_of(status));
         let has_forked =
             status.success() && !is_expected && !is_supervised && Family::adopted(&daemon).kill();
-        is_by_design = is_supervised && !is_expected && is_plain_exit(status);
+        is_by_design = is_supervised && !is_expected && is_plain_exit(code_of(status));
         let line = if has_forked {
             Some(FORKED.to_owned())
         } else if is_by_design {
@@ -110,13 +108,6 @@ pub(crate) fn run(pidfile: &str, is_meant_to_run: fn(&str) -> Result<bool>) -> R
         Some(process) => daemon.restart_after_crash(process, started.elapsed(), is_meant_to_run),
         None => Ok(()),
     }
-}
-
-/// False for a signal, also if a script passes it on as a code above 128.
-fn is_plain_exit(status: ExitStatus) -> bool {
-    // A shell gives these for a program that it cannot run, which no further start cures.
-    const CANNOT_RUN: i32 = 126;
-    status.code().is_some_and(|code| code < CANNOT_RUN)
 }
 
 /// Waits for the daemon, and meanwhile for the orphans of its children.

@@ -223,3 +223,24 @@ fn a_flipped_bit_is_found_unless_the_server_refuses_to_start() {
     let summary = sweep(&lab, "no-checksum", "--models damage --for 1h", 1);
     assert_eq!(summary["findings"][0]["model"], "damage", "{summary:#}");
 }
+
+#[test]
+fn a_daemon_that_expects_a_supervisor_gets_one_on_rebuilt_states() {
+    let Some(lab) = lab("supervised") else { return };
+    // Every second start ends with a plain exit.
+    let start = r#"argv: [sh, -c, 'rmdir /run/files-tried 2>/dev/null && exec "$@"; mkdir /run/files-tried; exit 3', sh, python3,"#;
+    let system = SYSTEM
+        .replace("argv: [python3,", start)
+        .replace("files.log\n", "files.log\n  supervised: true\n");
+    lab.folder.write("system.yaml", system);
+
+    // The states before the flaw pass, so the cause is still the flaw.
+    finding(&lab, "in-place", "kill", "before `write files/*`");
+    let sweeps = std::fs::read_dir(lab.folder.join("store")).expect("a store");
+    let files = sweeps.flatten().map(|it| it.path().join("states.jsonl"));
+    let states: String = files.flat_map(std::fs::read_to_string).collect();
+    assert!(
+        !states.is_empty() && !states.contains("exit code 3"),
+        "{states}"
+    );
+}
