@@ -93,7 +93,8 @@ once:
       - --command=create table sets (key text, element bigint, primary key (key, element))
       - --command=create table registers (key text primary key, value bigint)
 
-# Known: after a full disk, PostgreSQL may panic with "could not write to log segment" and restart. Such a run can be unknown.
+# Known: after all nodes have crashed, the monitor can promote the standby, and at once let the old primary go on without it. The writes
+# that this one then acknowledges are lost.
 promises:
   nodes: [3]
   workloads: [set]              # a primary that is cut off still answers reads

@@ -32,6 +32,12 @@ impl Starts {
         ))
     }
 
+    /// The number of starts of all daemons on a host.
+    pub async fn count(session: &Session) -> Result<u64, ControlError> {
+        let text = session.read_file(FILE, Extent::Whole).await?;
+        Ok(text.unwrap_or_default().lines().count() as u64)
+    }
+
     fn parse(text: &str, pidfile: &str) -> Self {
         let starts = text.lines().zip(1..).filter_map(|(line, number)| {
             let (exits, log_bytes) = line.strip_suffix(pidfile)?.trim().split_once(' ')?;

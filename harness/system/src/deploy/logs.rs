@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -12,6 +13,7 @@ use ordeal_control::Session;
 use ordeal_control::cluster::Kind;
 use ordeal_control::daemon::{Daemon, State};
 use ordeal_control::starts::Starts;
+use regex_lite::Regex;
 
 use super::{Deployment, trace_file};
 use crate::Node;
@@ -26,6 +28,8 @@ pub struct LoggedError {
     pub text: String,
     /// The [start](Starts) of that process.
     pub start: Option<u64>,
+    /// For a file of `other_logs`, which does not show its writer: the number of starts when the line was first found.
+    pub latest_start: Option<u64>,
 }
 
 impl LoggedError {
@@ -47,7 +51,11 @@ impl LoggedError {
                     .take_while(|it| it.0 == start);
                 let text = own.map(|it| it.2).collect::<Vec<_>>().join("\n");
                 let text = ordeal_control::secrets::mask_foreign(&text).into_owned();
-                errors.push(Self { text, start });
+                errors.push(Self {
+                    text,
+                    start,
+                    latest_start: None,
+                });
             }
         }
         errors
@@ -75,17 +83,33 @@ pub(super) struct OtherLogs {
 }
 
 impl OtherLogs {
-    fn keep(&mut self, name: &str, found: Vec<LoggedError>) {
+    /// `starts` is the number of starts on the log's host after the search.
+    fn keep(&mut self, name: &str, found: Vec<LoggedError>, starts: u64) {
         let kept = self.errors.entry(name.to_owned()).or_default();
         for error in found {
             // A later search may have more of the lines that follow.
             let line = error.text.lines().next();
             match kept.iter_mut().find(|it| it.text.lines().next() == line) {
-                Some(known) => *known = error,
-                None => kept.push(error),
+                Some(known) => known.text = error.text,
+                None => kept.push(LoggedError {
+                    latest_start: Some(starts),
+                    ..error
+                }),
             }
         }
     }
+}
+
+/// True if an error in the log `name` is one that `earlier` searches have found in another log. A standby that copies the primary's
+/// data folder also gets the logs in it. Only a line with a time of day cannot have been written twice.
+fn is_copy(error: &LoggedError, name: &str, earlier: &BTreeMap<String, Vec<LoggedError>>) -> bool {
+    static TIME: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"\d\d:\d\d:\d\d").expect("a valid pattern"));
+
+    let line = error.text.lines().next().unwrap_or_default();
+    let of_others = earlier.iter().filter(|(other, _)| *other != name);
+    let mut others = of_others.flat_map(|(_, errors)| errors);
+    TIME.is_match(line) && others.any(|other| other.text.lines().next() == Some(line))
 }
 
 /// True if a name matches a pattern in which `*` stands for any text.
@@ -219,6 +243,7 @@ impl Deployment {
         patterns: &[String],
     ) -> Result<BTreeMap<String, Vec<LoggedError>>> {
         let mut found = BTreeMap::new();
+        let earlier = self.other_logs.lock().await.errors.clone();
         let logs = self.logs().await?;
         let searches = logs.iter().map(|log| {
             log.session.fetch(SearchLog {
@@ -251,9 +276,12 @@ impl Deployment {
                 [(_, only)] => Starts::read(session, &only.pidfile).await?,
                 _ => Starts::default(),
             };
-            let errors = LoggedError::parse(&matches, |offset| starts.of_log_offset(from + offset));
+            let mut errors =
+                LoggedError::parse(&matches, |offset| starts.of_log_offset(from + offset));
             if writers.is_empty() {
-                self.other_logs.lock().await.keep(name, errors);
+                errors.retain(|error| !is_copy(error, name, &earlier));
+                let starts = Starts::count(session).await?;
+                self.other_logs.lock().await.keep(name, errors, starts);
             } else {
                 found.insert(name.clone(), errors);
             }
@@ -404,5 +432,24 @@ impl Deployment {
             .read_file(&file, start)
             .await?
             .unwrap_or_default())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_dated_line_that_another_log_had_first_is_a_copy() {
+        let error = |text: &str| LoggedError::parse(&format!("0:{text}"), |_| None).remove(0);
+        let dated = error("15:38:52.695 [19026] PANIC:  no space");
+        let undated = error("PANIC:  no space");
+        let earlier = [("n3@log".to_owned(), vec![dated.clone(), undated.clone()])].into();
+
+        assert!(is_copy(&dated, "n2@log", &earlier));
+        assert!(!is_copy(&dated, "n3@log", &earlier));
+        assert!(!is_copy(&undated, "n2@log", &earlier));
+        let own = error("15:38:52.695 [7] PANIC:  no space");
+        assert!(!is_copy(&own, "n2@log", &earlier));
     }
 }

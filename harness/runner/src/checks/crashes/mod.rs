@@ -48,6 +48,8 @@ struct Event<'a> {
     node: &'a str,
     /// The start of its process.
     start: Option<u64>,
+    /// If that is unknown: a number that it does not exceed.
+    latest_start: Option<u64>,
     behaviour: Behaviour,
     /// The earliest and the latest time at which it can have happened.
     between_ns: (u64, u64),
@@ -73,6 +75,7 @@ impl<'a> Event<'a> {
         Self {
             node,
             start: exit.start,
+            latest_start: None,
             behaviour: signs::of_exit(exit),
             between_ns: (exit.time_ns, exit.time_ns),
             text: format!("{role}{node} exited unexpectedly at {seconds:.1} s: {how}{error}"),
@@ -87,6 +90,7 @@ impl<'a> Event<'a> {
         Self {
             node,
             start: None,
+            latest_start: None,
             behaviour: Behaviour::Exit,
             between_ns: (*time_ns, *time_ns),
             text: format!("the kernel of {node} killed a process because memory ran out"),
@@ -100,7 +104,11 @@ impl<'a> Event<'a> {
     /// The error with this index in a log. None if it only repeats what the exit of its process shows.
     fn of_logged(seen: &'a Evidence, log: &'a str, index: usize) -> Option<Self> {
         let node = Daemon::node_of_log(log);
-        let LoggedError { text, start } = &seen.errors[log][index];
+        let LoggedError {
+            text,
+            start,
+            latest_start,
+        } = &seen.errors[log][index];
         let line = text.lines().next()?;
         let own = ServerError::at_start(text)?;
         let behaviour = signs::of_logged(line, &own.title, &seen.crash_log);
@@ -141,6 +149,7 @@ impl<'a> Event<'a> {
         Some(Self {
             node,
             start: fatal.and_then(|it| it.start).or(*start),
+            latest_start: *latest_start,
             behaviour,
             between_ns: exit_ns.map_or((from_ns, until_ns), |it| (it, it)),
             text: format!("{log} {what}: {}", error.title),
@@ -161,16 +170,21 @@ impl<'a> Event<'a> {
                 && fault.is_effective()
                 && signs::names_injected_error(title)
         };
-        match find(self.start) {
-            Some((fault, _)) if self.start.is_some() && is_named(fault) => {
-                Some((fault, Verdict::Valid))
-            }
-            // The kernel can report a failed write to the next process that syncs the file.
-            None => find(None)
-                .filter(|it| is_named(it.0))
-                .map(|it| (it.0, Verdict::Unknown)),
-            found => found,
+
+        // A process that has met the fault may report its error at any time.
+        let start_at_most = self.start.or(self.latest_start);
+        if start_at_most.is_some()
+            && let Some((fault, _)) = find(start_at_most)
+            && is_named(fault)
+        {
+            return Some((fault, Verdict::Valid));
         }
+
+        // The kernel can report a failed write to the next process that syncs the file.
+        find(self.start).or_else(|| {
+            let (fault, _) = find(None).filter(|it| is_named(it.0))?;
+            Some((fault, Verdict::Unknown))
+        })
     }
 
     /// Its verdict. Adds the excuse to the text.

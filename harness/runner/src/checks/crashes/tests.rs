@@ -38,6 +38,7 @@ fn evidence(exits: &[DaemonExit], errors: &[&str]) -> Evidence {
         .map(|line| LoggedError {
             text: (*line).to_owned(),
             start: None,
+            latest_start: None,
         })
         .collect();
     Evidence {
@@ -270,7 +271,11 @@ fn add_panic(seen: &mut Evidence, start: u64, exit_second: Option<u64>, text: &s
     seen.errors
         .entry("n2".into())
         .or_default()
-        .push(LoggedError { text, start });
+        .push(LoggedError {
+            text,
+            start,
+            latest_start: None,
+        });
 }
 
 /// A disk error that the first process of n2 has met.
@@ -298,6 +303,29 @@ fn a_disk_error_only_excuses_the_process_that_met_it() {
         add_panic(&mut seen, start, second, text);
         let verdict = judged(&seen, &disk_error(), &[]).verdict;
         assert_eq!(verdict, expected, "{start} {second:?} {text}");
+    }
+}
+
+#[test]
+fn a_late_line_in_a_servers_own_log_is_excused_if_it_names_the_error_and_no_process_has_started_since()
+ {
+    let full = "PANIC:  could not write to log segment: No space left on device";
+    let other = "PANIC:  the log has a gap";
+    for (latest_start, text, expected) in [
+        (1, full, Verdict::Valid),
+        (2, full, Verdict::Unknown),
+        (1, other, Verdict::Unknown),
+    ] {
+        let mut seen = evidence(&[], &[text]);
+        seen.errors.get_mut("n2").unwrap()[0].latest_start = Some(latest_start);
+        let minute_ns = 60 * SECOND_NS;
+        seen.searches.push(LogSearch {
+            start_ns: minute_ns,
+            end_ns: minute_ns,
+            counts: BTreeMap::new(),
+        });
+        let verdict = judged(&seen, &disk_error(), &[]).verdict;
+        assert_eq!(verdict, expected, "{latest_start} {text}");
     }
 }
 
