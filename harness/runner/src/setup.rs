@@ -48,6 +48,8 @@ pub(super) fn record_plan(plan: &Plan, folder: &RunFolder) -> Result<()> {
             .iter()
             .map(|it| mask_json(json!(it)))
             .collect(),
+        nemesis: playbook.nemesis.as_ref().map(|it| it.file.clone()),
+        is_built: plan.system.build()?.is_some(),
         servers: has_version.then(ServerVersions::default),
         about: playbook.about.clone(),
         about_system: plan.system.definition.about.clone(),

@@ -108,6 +108,12 @@ pub struct Setup {
     pub commands: Vec<String>,
     /// As in a playbook, with groups expanded. A fault's `entry` is a position in this list.
     pub faults: Vec<Value>,
+    /// The program that has decided when these faults strike.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub nemesis: Option<String>,
+    /// True if `install.build` has made files of the system. The run keeps these files, but not their sources.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_built: bool,
     /// None if the system file has no `version`.
     pub servers: Option<ServerVersions>,
     /// The playbook's `about`.

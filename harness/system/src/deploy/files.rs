@@ -287,6 +287,12 @@ pub fn find_program(name: &str, folder: &Path, kind: Kind) -> Result<PathBuf> {
     {
         return Ok(file);
     }
+    if folder.join(name).exists() {
+        bail!(
+            "there is no program {name} in the PATH; write `./{name}` for the one in {}",
+            folder.display()
+        );
+    }
     let hint = match name {
         "ordeal-node-bugs" => {
             "get it with `cargo install --locked --git URL ordeal-node --features bugs`, from the URL that \

@@ -17,22 +17,27 @@ use ordeal_control::digest::sha256;
 use ordeal_control::{Call, Session, packages, user_state};
 
 use crate::System;
-use crate::definition::ExecDefinition;
+use crate::definition::{Build, ExecDefinition};
 use crate::shipped;
 use crate::sources::tools;
 
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
 
 impl System {
+    /// `install.build`, if its `when` holds.
+    pub fn build(&self) -> Result<Option<&Build>> {
+        let build = self.definition.install.build.as_ref();
+        let when = build.and_then(|build| build.when.as_deref());
+        let holds = self.engine.holds(when, &Value::from(()));
+        let holds = holds.map_err(|why| anyhow!("install: build: when: {why}"))?;
+        Ok(build.filter(|_| holds))
+    }
+
     /// Installs and builds what a run needs on this machine. `progress` gets a line for each step that takes
     /// long. The nodes of a lab use this machine's packages; other hosts install their own.
     pub fn prepare_machine(&self, kind: Kind, progress: &dyn Fn(&str)) -> Result<()> {
         let (name, install) = (&self.definition.name, &self.definition.install);
-        let build = install.build.as_ref();
-        let when = build.and_then(|build| build.when.as_deref());
-        let is_built = self.engine.holds(when, &Value::from(()));
-        let is_built = is_built.map_err(|why| anyhow!("install: build: when: {why}"))?;
-        let build = build.filter(|_| is_built);
+        let build = self.build()?;
         if let Some(build) = build {
             let installed =
                 install_missing(&build.packages, &format!("the build of {name}"), progress);

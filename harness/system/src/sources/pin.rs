@@ -100,6 +100,9 @@ impl Registry {
             Registry::Debian => "Debian",
             Registry::Conda => "conda-forge",
             Registry::Pypi => "PyPI",
+            Registry::Maven if pins.iter().any(|pin| pin.version.ends_with("-SNAPSHOT")) => {
+                "your local Maven repository"
+            }
             Registry::Maven => "Maven Central",
             Registry::Go => "the Go module proxy",
             Registry::Crate => "the registry of crates",

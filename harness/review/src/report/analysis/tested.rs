@@ -161,7 +161,8 @@ fn faults(folder: &Folder) -> Vec<String> {
     let installed = || records.iter().filter(|fault| fault.is_effective());
     let entries = folder.setup.as_ref().map_or(&[][..], |setup| &setup.faults);
     let shown = entries.len().min(FAULT_ENTRIES_MAX);
-    let mut lines = Vec::new();
+    let program = folder.setup.as_ref().and_then(|it| it.nemesis.as_ref());
+    let mut lines = Vec::from_iter(program.map(|file| format!("chosen by the program {file}")));
     for (position, entry) in entries[..shown].iter().enumerate() {
         let keys = entry.as_object().into_iter().flatten();
         let (fault, schedule): (Vec<_>, Vec<_>) =
@@ -230,6 +231,24 @@ fn flow(value: &Value) -> String {
 
 /// The command works in any folder. Unlike `ordeal replay`, it keeps the triggers of the faults.
 fn command(folder: &Folder) -> String {
+    // Only `replay` finds the sources, which the copy lacks.
+    let mut words = if folder.setup.as_ref().is_some_and(|it| it.is_built) {
+        let run = folder.absolute().to_string_lossy().into_owned();
+        vec!["ordeal".to_owned(), "replay".to_owned(), run]
+    } else {
+        run_again(folder)
+    };
+    if let Some(inputs) = folder.compose() {
+        add_services(folder, inputs, &mut words);
+    } else if let Some(selector) = folder.selector() {
+        words.extend(["--on".to_owned(), selector.to_owned()]);
+    }
+    let words: Vec<String> = words.iter().map(|word| shell_word(word)).collect();
+    words.join(" ")
+}
+
+/// The words of `ordeal run` with the same playbook, parameters and seed.
+fn run_again(folder: &Folder) -> Vec<String> {
     let run = &folder.run;
     let mut words = vec!["ordeal".to_owned(), "run".to_owned()];
     let lacks_system = folder
@@ -253,13 +272,7 @@ fn command(folder: &Folder) -> String {
         words.push(copy.to_string_lossy().into_owned());
     }
     words.extend(["--seed".to_owned(), run.seed.to_string()]);
-    if let Some(inputs) = folder.compose() {
-        add_services(folder, inputs, &mut words);
-    } else if let Some(selector) = folder.selector() {
-        words.extend(["--on".to_owned(), selector.to_owned()]);
-    }
-    let words: Vec<String> = words.iter().map(|word| shell_word(word)).collect();
-    words.join(" ")
+    words
 }
 
 /// Makes a command use the run's copy of the Compose file. If that lacks secrets, it uses the originals.

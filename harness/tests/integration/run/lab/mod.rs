@@ -15,6 +15,7 @@ mod stalls;
 mod sweep;
 mod upstream;
 mod verdicts;
+mod working_tree;
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};

@@ -34,6 +34,9 @@ fn the_example_shrinks_a_cluster_and_is_replayed_without_its_program() {
     let last = voters(members.lines().last().unwrap());
     assert_eq!(last.as_array().unwrap().len(), 3, "{members}");
 
+    let report = lab.ordeal("report latest --full").exits(0).text();
+    assert_contains(&report, &["chosen by the program ./shrink.py"]);
+
     std::fs::remove_file(lab.folder.join("shrink.py")).unwrap();
     std::fs::remove_dir_all(lab.folder.join("store/latest/nemesis")).unwrap();
     // A change of members is skipped if the cluster is slower than it was, which makes the replay unknown.
