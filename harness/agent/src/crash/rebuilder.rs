@@ -133,7 +133,7 @@ impl Rebuilder {
                     }
                 }
                 Request::Start => {
-                    (0..self.daemons.len()).try_for_each(|index| self.start(index))?
+                    (0..self.daemons.len()).try_for_each(|index| self.start(index))?;
                 }
                 Request::Kill => self.kill()?,
                 Request::Logs => logs = self.daemons.iter().map(read_log).collect::<Result<_>>()?,
