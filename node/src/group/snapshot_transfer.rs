@@ -54,10 +54,14 @@ pub(super) async fn transfer(
         anyhow::Ok(spawn_blocking(move || file.piece(offset, len)).await??)
     };
 
-    let (mut offset, mut bytes) = (0, Bytes::new());
-    let (mut piece_len, mut entry_bytes) = (PIECE_LEN_MIN, wal.entry_bytes());
+    // The first piece is empty, and asks the follower where to start.
+    let mut offset = 0;
+    let mut bytes = Bytes::new();
+    let mut piece_len = PIECE_LEN_MIN;
+    let mut entry_bytes = wal.entry_bytes();
     loop {
-        let (has_data, next_offset) = (!bytes.is_empty(), offset + bytes.len() as u64);
+        let has_data = !bytes.is_empty();
+        let next_offset = offset + bytes.len() as u64;
         let piece = Request::Snapshot(SnapshotPiece {
             group,
             leader_term: request.term,

@@ -301,7 +301,8 @@ impl Snapshotter {
 
     fn start_transfer(&self, group: GroupId, request: SnapshotRequest) {
         let (files, events) = (self.files.clone(), self.events.clone());
-        let (transport, wal) = (Arc::clone(&self.transport), self.wal.clone());
+        let transport = Arc::clone(&self.transport);
+        let wal = self.wal.clone();
         let transfers = Arc::clone(&self.transfers);
         let span = group_span(group, request.term);
         let reopens = self.abandons_followers;

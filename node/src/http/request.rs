@@ -196,9 +196,9 @@ async fn collect(
     loop {
         let data = match timeout_at(deadline, next_data(&mut incoming)).await {
             Ok(data) => data?,
-            // The client may have had too little of the time.
-            Err(_) if admission.has_queued => break,
-            Err(_) => return Err(slow_body()),
+            // The wait for memory may have used up the client's time, so it is told that the node is overloaded.
+            Err(_timed_out) if admission.has_queued => break,
+            Err(_timed_out) => return Err(slow_body()),
         };
         let Some(data) = data else {
             let turn = timeout_at(deadline, admission.execute(body.len())).await;
@@ -247,7 +247,7 @@ async fn next_data(incoming: &mut Incoming) -> Result<Option<Bytes>, Error> {
 /// nothing was written.
 async fn discard(mut incoming: Incoming, limits: &Limits) {
     let rest = async { while let Some(Ok(_)) = incoming.frame().await {} };
-    // A client that is too slow for this gets the reset.
+    // The caller sends the refusal either way. A client that is too slow for this may get the reset instead.
     let _ = timeout(limits.timeout, rest).await;
 }
 

@@ -146,7 +146,9 @@ impl Rebuilder {
     fn start(&mut self, index: usize) -> Result<()> {
         let daemon = &self.daemons[index];
         let (program, arguments) = daemon.argv.split_first().context("an empty command")?;
-        let (log, mut command) = (open_log(daemon)?, Command::new(program));
+        let log = open_log(daemon)?;
+
+        let mut command = Command::new(program);
         command
             .args(arguments)
             .envs(&daemon.env)

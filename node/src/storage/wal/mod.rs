@@ -297,7 +297,8 @@ fn write_batch(
     /// get no acknowledgement that lets it send more.
     const ENTRY_BYTES_ENOUGH: usize = 2 << 20;
 
-    let (mut count, mut entry_bytes) = (0, 0);
+    let mut count = 0;
+    let mut entry_bytes = 0;
     while count < appends.len() && entry_bytes < ENTRY_BYTES_ENOUGH {
         let (_, append, _) = &appends[count];
         entry_bytes += append.entries.iter().map(Entry::size_bytes).sum::<usize>();
