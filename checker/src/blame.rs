@@ -8,37 +8,31 @@ use crate::report::{Report, Verdict};
 /// The most transactions that a reason names.
 const TRANSACTIONS_MAX: usize = 4;
 
-/// A field in the details of a report or of its first anomaly: the index of the invocation to blame.
-pub(crate) const CULPRIT: &str = "culprit";
-
-/// Adds the [`CULPRIT`] to the reason, or else the last answer of the proof. No transaction of a cycle is
+/// Adds the culprit to the reason, or else the last answer of the proof. No transaction of a cycle is
 /// more to blame than another, so all are named.
 pub(crate) fn add(report: &mut Report) {
-    let known = report
-        .details
-        .as_object_mut()
-        .and_then(|it| it.remove(CULPRIT));
-    if report
-        .details
-        .as_object()
-        .is_some_and(|it| known.is_some() && it.is_empty())
-    {
-        report.details.take();
-    }
+    let known = report.details.culprit.take();
     if report.verdict != Verdict::Invalid {
         return;
     }
     let mut operations = Operation::pair(&report.counterexample);
     let invoked = |it: &Operation| it.invoked.or(it.completed).map_or(0, |at| at.index);
-    let proof = report.details.get("refused");
-    let proof = proof.or(report.anomalies.first().map(|it| &it.details));
+    let (transactions, culprit) = match (&report.details.refutation, report.anomalies.first()) {
+        (Some(refutation), _) => (Some(&refutation.transactions), None),
+        (None, Some(worst)) => (worst.details.transactions.as_ref(), worst.details.culprit),
+        (None, None) => (None, None),
+    };
     let mut shown = 1;
-    if let Some(transactions) = proof.and_then(|it| it["transactions"].as_array()) {
-        operations.retain(|it| transactions.iter().any(|txn| txn["invoked"] == invoked(it)));
+    if let Some(transactions) = transactions {
+        operations.retain(|it| {
+            transactions
+                .iter()
+                .any(|txn| txn.invoked == Some(invoked(it)))
+        });
         shown = TRANSACTIONS_MAX;
     }
-    if let Some(culprit) = proof.and_then(|it| it.get(CULPRIT)).or(known.as_ref()) {
-        operations.retain(|it| *culprit == invoked(it));
+    if let Some(culprit) = culprit.or(known) {
+        operations.retain(|it| culprit == invoked(it));
     }
     operations.sort_by_key(|it| {
         (

@@ -42,14 +42,13 @@
 use std::sync::Arc;
 
 use hashbrown::HashSet;
-use serde_json::json;
 
 use crate::history::History;
 use crate::model::Model;
-use crate::model::custom::AT_THE_END;
 pub use crate::model::custom::{Call, Definition, Input, Inspection, Sequential, Violation};
 use crate::model::link::{Custom, Link, Loan, Shared};
 use crate::model::options::Options;
+use crate::report::details::Example;
 use crate::report::{Anomaly, Report, Verdict};
 use crate::sort::Sort;
 use crate::{glossary, integer, linearizability};
@@ -166,7 +165,10 @@ fn inspect(
             is_minimum: false,
             explanation: vec![violation.message],
             ops: rows.into_iter().map(|row| history.op(row)).collect(),
-            details: json!({ AT_THE_END: violation.is_at_the_end }),
+            details: Example {
+                at_the_end: Some(violation.is_at_the_end),
+                ..Example::default()
+            },
         });
     }
     if let Some(first) = report.anomalies.first() {

@@ -151,13 +151,10 @@ const NAMES: &[(&str, &str, Kind)] = &[
     ),
 ];
 
-/// The field in the details of an aborted read that has the write.
-pub(crate) const FAILED_WRITE: &str = "failed_write";
-
 /// Like [`look_up`], but it tells the two kinds of `unexpected` apart.
 pub(crate) fn of_anomaly(anomaly: &Anomaly) -> (String, Kind) {
     match &*anomaly.name {
-        "unexpected" if anomaly.details[FAILED_WRITE].is_string() => look_up(ABORTED_READ),
+        "unexpected" if anomaly.details.failed_write.is_some() => look_up(ABORTED_READ),
         id => look_up(id),
     }
 }

@@ -33,6 +33,7 @@ mod glossary;
 pub mod history;
 mod integer;
 mod large;
+mod level;
 mod linearizability;
 mod model;
 pub mod models;

@@ -7,7 +7,7 @@
 use std::cell::OnceCell;
 
 use hashbrown::HashMap;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::budget::interrupt::{self, Interrupt};
 use crate::glossary;
@@ -19,6 +19,7 @@ use crate::model::initial::Initial;
 use crate::model::options::Options;
 use crate::model::survey::Survey;
 use crate::model::{Finding, Weight};
+use crate::report::details::Example;
 use crate::report::{Anomaly, Report, Verdict};
 use crate::sort::Sort;
 
@@ -164,10 +165,25 @@ impl<'a> Tally<'a> {
     /// Adds a finding that the model declares. The details are computed for the first of its kind
     /// only.
     pub(crate) fn found(&mut self, name: &str, entries: &[Entry], details: impl Fn() -> Value) {
-        self.add(name, entries, &details);
+        self.add(name, entries, &|| example(details()));
     }
 
-    fn add(&mut self, name: &str, entries: &[Entry], details: &dyn Fn() -> Value) {
+    /// Adds a finding whose culprit need not be its last answer.
+    pub(crate) fn found_at_fault(
+        &mut self,
+        name: &str,
+        entries: &[Entry],
+        culprit: Entry,
+        details: impl Fn() -> Value,
+    ) {
+        let culprit = Some(self.history.index(culprit.invoked as usize));
+        self.add(name, entries, &|| Example {
+            culprit,
+            ..example(details())
+        });
+    }
+
+    fn add(&mut self, name: &str, entries: &[Entry], details: &dyn Fn() -> Example) {
         if let Some((_, anomaly)) = self.found.iter_mut().find(|(it, _)| it.id == name) {
             anomaly.count += 1;
             return;
@@ -183,14 +199,14 @@ impl<'a> Tally<'a> {
         rows.dedup();
         let mut details = details();
         if !self.key.is_null() {
-            details["key"] = self.key.clone();
+            details.values.insert("key".to_owned(), self.key.clone());
         }
         let rows = rows.iter().map(|&row| row as usize);
         let anomaly = Anomaly {
             name: finding.name.to_owned(),
             count: 1,
             is_minimum: false,
-            explanation: vec![message(finding, &details)],
+            explanation: vec![message(finding, &json!(details))],
             ops: self.history.shown_ops(rows, Vec::new()),
             details,
         };
@@ -210,13 +226,15 @@ impl<'a> Tally<'a> {
         let failed = self.failed_writes.get_or_init(|| self.failed_writes());
         let write = failed.get(&key).copied();
         let Some(write) = write.filter(|it| it.invoked < read.ended) else {
-            return self.add(name, &[read], &details);
+            return self.found(name, &[read], details);
         };
         let history = self.history;
         self.add(glossary::ABORTED_READ, &[write, read], &|| {
-            let (op, mut details) = (history.shown_op(write.invoked as usize), details());
-            details[glossary::FAILED_WRITE] = format!("{} {}", op.f, op.value).into();
-            details
+            let op = history.shown_op(write.invoked as usize);
+            Example {
+                failed_write: Some(format!("{} {}", op.f, op.value)),
+                ..example(details())
+            }
         });
     }
 
@@ -251,7 +269,7 @@ impl<'a> Tally<'a> {
         entries: &[Entry],
         details: impl Fn() -> Value,
     ) {
-        self.add(name, entries, &details);
+        self.found(name, entries, details);
         if let Some((_, anomaly)) = self.found.iter_mut().find(|(it, _)| it.id == name) {
             anomaly.is_minimum = true;
         }
@@ -284,8 +302,7 @@ impl<'a> Tally<'a> {
 
     /// Adds to a number in the report's details.
     pub(crate) fn count(&mut self, name: &str, more: u64) {
-        let count = &mut self.report.details[name];
-        *count = Value::from(count.as_u64().unwrap_or(0) + more);
+        self.report.details.add_count(name, more);
     }
 
     /// The initial value of the current key.
@@ -349,6 +366,14 @@ impl<'a> Tally<'a> {
         report.anomalies = found.into_iter().map(|(_, anomaly)| anomaly).collect();
         report
     }
+}
+
+/// An example with the fields of an object as its values.
+fn example(values: Value) -> Example {
+    let Value::Object(values) = values else {
+        unreachable!("the values of a message have names")
+    };
+    Example::with_values(values)
 }
 
 /// The message of a finding, filled in.

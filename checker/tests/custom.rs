@@ -162,7 +162,8 @@ fn verdicts_agree_with_brute_force_with_one_next_state_and_with_several() {
             "seed {seed}: {report:#?}"
         );
         assert_ne!(
-            report.details["confirmed_by_second_engine"], false,
+            json!(report.details)["confirmed_by_second_engine"],
+            false,
             "seed {seed}"
         );
         counts[usize::from(is_valid)] += 1;

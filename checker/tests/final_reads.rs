@@ -253,7 +253,7 @@ fn a_queue_says_how_many_items_it_forgave() {
     let report = script.check(ordeal_checker::models::total_queue::MODEL);
     let counts = report.anomalies.iter().map(|it| (&*it.name, it.count));
     assert!(counts.eq([("lost", 1), ("forgiven", 2)]), "{report:#?}");
-    assert_eq!(report.details["forgiven"], 2);
+    assert_eq!(json!(report.details)["forgiven"], 2);
 }
 
 #[test]

@@ -68,7 +68,11 @@ fn generated_histories_get_the_same_verdicts() {
         );
         assert_eq!((found.figures.ops, found.figures.keys), (40_000, 500));
         assert_eq!(
-            found.details["certificate"].as_array().unwrap().len() + found.keys.len(),
+            json!(found.details)["certificate"]
+                .as_array()
+                .unwrap()
+                .len()
+                + found.keys.len(),
             500
         );
     }

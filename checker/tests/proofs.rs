@@ -64,7 +64,7 @@ struct Line<'a> {
 
 impl<'a> Line<'a> {
     fn of_op(log: &'a str, report: &Report, index: u64) -> Self {
-        let places = report.details["lines"].as_array().unwrap();
+        let places = json!(report.details)["lines"].as_array().unwrap();
         let place = places
             .iter()
             .find(|it| it["op"] == index)
@@ -308,7 +308,7 @@ fn a_failed_cas_has_only_taken_effect_if_it_can_have_found_its_value() {
         let report = report(&log, models::register::MODEL);
         assert_eq!(report.findings()[0].name, name);
         assert_eq!(
-            report.details["suggested_initial"]["value"].as_u64(),
+            json!(report.details)["suggested_initial"]["value"].as_u64(),
             initial
         );
     }
@@ -331,5 +331,8 @@ fn a_write_is_only_lost_if_the_nodes_had_time_to_show_it() {
 #[test]
 fn the_proof_is_that_of_the_key_with_the_earliest_violation() {
     let log = "client,op,key,value,start_ms,end_ms\n1,write,a,1,0,10\n1,write,b,1,20,30\n1,read,b,,40,50\n1,read,a,,60,70\n";
-    assert_eq!(report(log, models::register::MODEL).details["key"], "b");
+    assert_eq!(
+        report(log, models::register::MODEL).details.key,
+        Some("b".into())
+    );
 }

@@ -17,8 +17,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
-use serde_json::{Map, Value};
-
 use crate::history::mapping::is_explained;
 use crate::history::{
     Format, History, Mapping, Marks, Process, ReadError, ReadOptions, Subject, Type,
@@ -347,20 +345,5 @@ fn merge(total: &mut Report, mut other: Report) {
             None => total.not_understood.push(new),
         }
     }
-    // Counters and proofs add up. Other details belong to one explanation.
-    for (name, new) in other
-        .details
-        .as_object_mut()
-        .into_iter()
-        .flat_map(Map::iter_mut)
-    {
-        if let Some(count) = new.as_u64().filter(|_| name != "key") {
-            total.details[name] = (total.details[name].as_u64().unwrap_or(0) + count).into();
-        } else if name == "certificate" {
-            match (&mut total.details[name], new) {
-                (Value::Array(known), Value::Array(new)) => known.append(new),
-                (none, new) => *none = new.take(),
-            }
-        }
-    }
+    total.details.merge(other.details);
 }

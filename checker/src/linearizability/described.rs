@@ -1,11 +1,10 @@
 //! The operations of a proof in words, as they were recorded.
 
-use serde_json::{Value, json};
-
 use super::state_space::TimedOp;
 use crate::history::mapping::Kind;
 use crate::history::operation::{Moment, abridged, attribution};
 use crate::history::{Call, Calls, History, Op, Outcome, Type};
+use crate::report::proof::ShownOperation;
 
 /// Marks an operation that failed.
 pub(super) const FAILED: &str = " (failed)";
@@ -120,8 +119,12 @@ impl Described {
             && rows.partition_point(|&row| row <= end) == rows.partition_point(|&row| row < start)
     }
 
-    pub(super) fn data(&self) -> Value {
-        json!({ "index": self.index, "text": self.text, "weakened": self.is_weakened })
+    pub(super) fn data(&self) -> ShownOperation {
+        ShownOperation {
+            index: self.index,
+            text: self.text.clone(),
+            weakened: self.is_weakened,
+        }
     }
 }
 

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use hashbrown::HashSet;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::context::Context;
 use super::described::{Described, line};
@@ -18,10 +18,9 @@ use crate::glossary::{LOST_WRITE, STALE_READ};
 use crate::history::{Call, History};
 use crate::objects::register::NEVER;
 use crate::report::Report;
+use crate::report::details::Cause;
+use crate::report::proof::PartialOrder;
 use crate::sort::Sort;
-
-/// The field of a cause that is set if its sentence says how many later reads lack a value.
-pub(crate) const COUNTS_LATER_READS: &str = "counts_later_reads";
 
 /// If more operations remain, only the last ones are shown, and no orders.
 const SHOWN_OPERATIONS_MAX: usize = 64;
@@ -177,24 +176,23 @@ pub(crate) fn explain(
     );
     let order_data = |order: &DeadEnd| {
         let indices = order.order.iter();
-        json!({
-            "order": indices.map(|&it| described[it as usize].index).collect::<Vec<_>>(),
-            "state": space.show(order.state),
-            "stuck": described[order.stuck as usize].index,
-        })
+        PartialOrder {
+            order: indices.map(|&it| described[it as usize].index).collect(),
+            stuck: described[order.stuck as usize].index,
+            state: space.show(order.state),
+        }
     };
     let open = proof.iter().filter(|it| it.completion().is_none());
     let later = open.filter_map(|it| history.later_completion(it.invoke as usize));
     report.explanation = paragraphs;
-    report.details = json!({
-        "operations": described.iter().map(Described::data).collect::<Vec<_>>(),
-        "partial_linearizations": orders.iter().map(order_data).collect::<Vec<_>>(),
-        "confirmed_by_second_engine": is_confirmed,
-        "cause": {"name": found.name, "count": found.count},
+    report.details.operations = Some(described.iter().map(Described::data).collect());
+    report.details.partial_linearizations = Some(orders.iter().map(order_data).collect());
+    report.details.confirmed_by_second_engine = is_confirmed;
+    report.details.cause = Some(Cause {
+        name: found.name.to_owned(),
+        count: found.count,
+        counts_later_reads: matches!(evidence, Evidence::Contradiction(it) if it.lost.is_some() && it.name.is_none()),
     });
-    if matches!(evidence, Evidence::Contradiction(it) if it.lost.is_some() && it.name.is_none()) {
-        report.details["cause"][COUNTS_LATER_READS] = true.into();
-    }
     report.counterexample = history.shown_ops(rows.into_iter(), later.collect());
     found
 }

@@ -72,7 +72,6 @@ use context::{Context, DecodeError};
 use custom::{CustomStates, Halt, Steps};
 use decode::Object;
 use evidence::Evidence;
-pub(crate) use explain::COUNTS_LATER_READS;
 use fast_path::{FastPath, NoOrder};
 use partition::Partition;
 pub(crate) use report::replace_proof;

@@ -1,6 +1,6 @@
 //! Reports the verdicts on the objects of a history.
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::context::Context;
 use super::diagnosis::Diagnosis;
@@ -11,6 +11,8 @@ use super::rounds::Decision;
 use super::state_space::{StateSpace, TimedOp};
 use crate::glossary;
 use crate::history::{History, ValueId};
+use crate::report::details::Details;
+use crate::report::proof::{Certificate, Linearization};
 use crate::report::{KeyReport, Report, Verdict};
 
 /// An object and its operations, by the number of its key. The answers are reduced to some
@@ -48,7 +50,7 @@ pub(crate) fn build(
                 if Some(number) == explained {
                     let (mut space, timed) = object(number, evidence.elements());
                     found = explain(context, &mut report, &mut *space, &timed, evidence);
-                    report.details["key"] = key(number);
+                    report.details.key = Some(key(number));
                 }
                 (Some(glossary::look_up(found.name).0), found.sentence)
             }
@@ -71,7 +73,7 @@ pub(crate) fn build(
     report.reason = first_reason.map(|it| with_other_keys(&report, it));
     if context.options.certify {
         match certificate(context.history, keys, decisions, object) {
-            Ok(orders) => report.details["certificate"] = orders,
+            Ok(certificate) => report.details.certificate = Some(certificate),
             Err(reason) => {
                 report.verdict = verdict.and(Verdict::Unknown);
                 report.reason = Some(reason);
@@ -107,8 +109,7 @@ pub(crate) fn replace_proof(report: &mut Report, mut other: Report) {
         .keys
         .iter_mut()
         .find(|it| it.verdict == Verdict::Invalid);
-    let (Some(key), Some(shorter), Value::Object(details)) = (key, other.keys.pop(), other.details)
-    else {
+    let (Some(key), Some(shorter)) = (key, other.keys.pop()) else {
         return;
     };
     *key = shorter;
@@ -116,13 +117,19 @@ pub(crate) fn replace_proof(report: &mut Report, mut other: Report) {
     // The sentence on the guarantees that still hold is about the whole history.
     let weaker = report
         .details
-        .get("weaker")
+        .weaker
+        .as_ref()
         .and_then(|_| report.explanation.pop());
     report.explanation = other.explanation.into_iter().chain(weaker).collect();
     report.counterexample = other.counterexample;
-    for (name, value) in details {
-        report.details[name] = value;
-    }
+    report.details = Details {
+        key: other.details.key,
+        cause: other.details.cause,
+        operations: other.details.operations,
+        partial_linearizations: other.details.partial_linearizations,
+        confirmed_by_second_engine: other.details.confirmed_by_second_engine,
+        ..std::mem::take(&mut report.details)
+    };
 }
 
 /// A linearization of each valid object. Fails if one cannot be replayed.
@@ -131,7 +138,7 @@ fn certificate(
     keys: &[ValueId],
     decisions: &[Decision],
     object: MakeObject,
-) -> Result<Value, String> {
+) -> Result<Certificate, String> {
     let mut orders = Vec::new();
     for (number, decision) in decisions.iter().enumerate() {
         let Decision::Valid(Some(order)) = decision else {
@@ -145,10 +152,10 @@ fn certificate(
             ));
         }
         let index = |&it: &u32| history.index(operations[it as usize].invoke as usize);
-        let order: Vec<u64> = order.iter().map(index).collect();
-        orders.push(json!({ "key": key, "linearization": order }));
+        let linearization = order.iter().map(index).collect();
+        orders.push(Linearization { key, linearization });
     }
-    Ok(orders.into())
+    Ok(Certificate::Linearizations(orders))
 }
 
 /// The reason of the first key whose verdict is the overall one, with the number of other such keys.

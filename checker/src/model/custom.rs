@@ -166,6 +166,3 @@ impl Violation {
         }
     }
 }
-
-/// The field in the details of an anomaly that is true if later operations could explain it.
-pub(crate) const AT_THE_END: &str = "at_the_end";

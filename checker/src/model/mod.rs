@@ -7,7 +7,6 @@ pub(crate) mod answers;
 pub(crate) mod confirmation;
 pub(crate) mod custom;
 pub(crate) mod initial;
-pub(crate) mod level;
 pub(crate) mod link;
 pub(crate) mod operation;
 pub(crate) mod options;
@@ -115,7 +114,7 @@ pub enum Setting {
 pub struct Finding {
     /// Its name in the report.
     pub name: &'static str,
-    /// The message. `{field}` stands for a field of the anomaly's details as JSON, and `{+field}` for
+    /// The message. `{field}` stands for one of the example's values as JSON, and `{+field}` for
     /// one that is text.
     pub message: &'static str,
     /// Its severity.
@@ -305,7 +304,7 @@ impl Model {
         let is_final = |anomaly: &Anomaly| {
             let finding = self.findings.iter().find(|it| it.name == anomaly.name);
             finding.is_none_or(|finding| finding.weight == Weight::Final)
-                && anomaly.details[custom::AT_THE_END] != true
+                && anomaly.details.at_the_end != Some(true)
         };
         let found = &report.anomalies;
         let is_proven = found.is_empty() || found.iter().any(is_final);

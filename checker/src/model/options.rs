@@ -5,9 +5,9 @@ use std::time::Instant;
 use serde_json::Value;
 
 use super::Model;
-pub use super::level::Level;
 use crate::budget::Budget;
 use crate::history::History;
+pub(crate) use crate::level::Level;
 
 /// How to check a history.
 ///

@@ -85,7 +85,7 @@ fn balances(value: &Value) -> Option<Vec<(String, Option<i128>)>> {
 
 fn check(history: &History, options: &Options) -> Result<Report, String> {
     let mut report = check_keys(history, options, check_balances)?;
-    let count = |name: &str| report.details[name].as_u64().unwrap_or(0);
+    let count = |name: &str| report.details.count(name);
     let missing = match (
         count("reads"),
         count("transfers"),

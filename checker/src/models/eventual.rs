@@ -13,7 +13,6 @@ use serde_json::{Value, json};
 
 use super::replicas::{is_flagged, node_of, replica_name, replicas, require_final_reads, rivals};
 use super::{Finding, Model, Operation, Setting, register, set_full};
-use crate::blame::CULPRIT;
 use crate::glossary::GARBAGE_READ;
 use crate::history::entry::Entry;
 use crate::history::{Call, Outcome};
@@ -279,9 +278,8 @@ impl Object<'_> {
         if let Some(&(first, value, _)) = first {
             if let Some(&(read, other, _)) = settled.find(|it| it.1 != value) {
                 let [replica, other_replica] = [first, read].map(|it| replica_name(tally, &it));
-                let culprit = tally.history.index(read.invoked as usize);
-                return tally.found("not-converged", &[first, read], || {
-                    json!({"what": self.name, "value": value, "replica": replica, "other": other, "other_replica": other_replica, CULPRIT: culprit})
+                return tally.found_at_fault("not-converged", &[first, read], read, || {
+                    json!({"what": self.name, "value": value, "replica": replica, "other": other, "other_replica": other_replica})
                 });
             }
             self.check_winner(tally, first, value);

@@ -42,7 +42,7 @@ use serde::{Deserialize, Deserializer, de};
 use crate::model::options::Options;
 pub use crate::model::{Answers, Finding, Format, Model, Operation, Setting, Weight};
 use crate::report::{Anomaly, Report};
-use crate::transactions::{self, Level, NamedLevel};
+use crate::transactions::{Level, NamedLevel};
 
 /// All models, in the order in which they are listed to users.
 pub const ALL: &[Model] = &[
@@ -102,12 +102,12 @@ impl Report {
     /// The anomalies, except for remarks and those that the expected isolation level allows.
     pub fn violations(&self) -> impl Iterator<Item = &Anomaly> {
         let model = self.model.parse::<Model>().unwrap_or(Model::DEFAULT);
-        let expected = self.details["expected"].as_str();
+        let expected = self.details.expected.as_deref();
         let level = expected.and_then(|name| name.parse().ok().map(NamedLevel::to_check));
         self.anomalies.iter().filter(move |anomaly| {
             let is_remark = |it: &Finding| it.name == anomaly.name && it.weight == Weight::Remark;
             !model.findings.iter().any(is_remark)
-                && level.is_none_or(|level| transactions::violates(anomaly, level))
+                && level.is_none_or(|level| anomaly.details.violates(level))
         })
     }
 }

@@ -18,7 +18,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use hashbrown::{HashMap, HashSet};
-use serde_json::json;
+use serde::Deserialize;
+use serde_json::{Value, json};
 
 use super::replicas::{Replica, node_of, replica_name, replicas, rivals};
 use super::{Finding, Model, Operation};
@@ -102,11 +103,29 @@ const LASTING: Duration = Duration::from_secs(3);
 /// The same if some node has not served a read in that time. It may have the only copy.
 const LASTING_WITHOUT_A_NODE: Duration = Duration::from_secs(30);
 
+/// The first acknowledged element that a report calls lost.
+#[doc(hidden)]
+#[derive(Debug, Deserialize)]
+pub struct Loss {
+    #[serde(default)]
+    pub key: Value,
+    pub element: Value,
+    /// When the last read began, which lacks it.
+    pub missed_ns: u64,
+}
+
+impl Loss {
+    pub fn of(report: &Report) -> Option<Loss> {
+        let lost = report.anomalies.iter().find(|it| it.name == "lost")?;
+        Loss::deserialize(&lost.details.values).ok()
+    }
+}
+
 /// True if a report has an acknowledged element that every node has missed for seconds. No read of
 /// an unfinished history proves a loss, but this is reason enough to begin the final reads.
 #[doc(hidden)]
 pub fn has_lasting_loss(report: &Report) -> bool {
-    report.details["lasting_losses"].as_u64() > Some(0)
+    report.details.count("lasting_losses") > 0
 }
 
 struct Element<'a> {

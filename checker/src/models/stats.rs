@@ -37,7 +37,8 @@ fn count(tally: &mut Tally, entries: &[Entry]) {
         functions.entry(entry.f).or_default()[column] += 1;
     }
     for (f, [ok, fail, info]) in functions {
-        tally.report.details[f] = json!({"ok": ok, "fail": fail, "info": info});
+        let outcomes = json!({"ok": ok, "fail": fail, "info": info});
+        tally.report.details.other.insert(f.to_owned(), outcomes);
         if ok == 0 {
             let details = || json!({"f": f, "fail": fail, "info": info});
             tally.found("never-ok", &[], details);

@@ -3,18 +3,13 @@
 
 use std::time::Instant;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::history::History;
 use crate::history::mapping::Obstacles;
 use crate::model::options::Options;
+use crate::report::details::{Details, Question};
 use crate::report::{Report, Verdict};
-
-/// The field of a report's details for the [`Reason::lines`].
-pub(super) const MAPPING_LINES: &str = "mapping_lines";
-
-/// The field of a report's details for an initial value that the first reads suggest, and the verdict with it.
-pub(super) const SUGGESTED_INITIAL: &str = "suggested_initial";
 
 /// Checks a history within what is left of the budget. A violation is explained if the flag is set.
 pub(super) type Check<'a> = &'a dyn Fn(&History, bool) -> Report;
@@ -50,8 +45,10 @@ pub(super) struct Reason {
     pub(super) text: String,
     /// For each reading that a mapping can state: that line, as JSON.
     pub(super) lines: Vec<Value>,
-    /// A field for the report's details.
-    pub(super) detail: Option<(&'static str, Value)>,
+    /// The values whose meanings are open.
+    pub(super) questions: Vec<Question>,
+    /// The unknown fields that may be parts of the key.
+    pub(super) possible_keys: Vec<String>,
 }
 
 /// The proof of a violation that all readings have.
@@ -75,20 +72,21 @@ impl Reason {
         Reason {
             text: text.into(),
             lines,
-            detail: None,
+            questions: Vec::new(),
+            possible_keys: Vec::new(),
         }
     }
 
     /// The report without its verdict. It keeps only what holds in every reading.
     pub(super) fn withdraw(self, mut report: Report) -> Report {
-        let mut details = report.details.take();
-        let kept = ["expected", SUGGESTED_INITIAL].map(|name| (name, details[name].take()));
-        let lines = (!self.lines.is_empty()).then(|| (MAPPING_LINES, json!(self.lines)));
-        for (name, value) in kept.into_iter().chain(lines).chain(self.detail) {
-            if !value.is_null() {
-                report.details[name] = value;
-            }
-        }
+        report.details = Details {
+            expected: report.details.expected,
+            suggested_initial: report.details.suggested_initial,
+            mapping_lines: self.lines,
+            questions: self.questions,
+            possible_keys: self.possible_keys,
+            ..Details::default()
+        };
         report.notes.clear();
         report.without_verdict(self.text)
     }
@@ -206,9 +204,9 @@ pub(super) fn is_decided(report: &Report) -> bool {
 pub(crate) fn obstacles(reports: &[Report]) -> Obstacles {
     let mut obstacles = Obstacles::default();
     for report in reports.iter().filter(|it| !is_decided(it)) {
-        let lines = report.details[MAPPING_LINES].as_array();
-        obstacles.is_unexplained |= lines.is_none();
-        obstacles.lines.extend(lines.into_iter().flatten().cloned());
+        let lines = &report.details.mapping_lines;
+        obstacles.is_unexplained |= lines.is_empty();
+        obstacles.lines.extend_from_slice(lines);
     }
     obstacles
 }

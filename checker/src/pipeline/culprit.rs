@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 use hashbrown::HashSet;
 
 use super::ambiguity::is_decided;
-use crate::blame::CULPRIT;
 use crate::glossary::{LOST_WRITE, STALE_READ};
 use crate::history::{Call, Extent, History, Outcome, Type};
 use crate::linearizability;
@@ -29,17 +28,17 @@ const PROOF_OPS_MAX: usize = 20;
 
 /// Notes the culprit in a report. A proof of linearizability that goes on after it is replaced.
 pub(super) fn find(history: &History, options: &Options, report: &mut Report) {
-    let cause = &report.details["cause"]["name"];
+    let cause = report.details.cause.as_ref().map(|it| it.name.as_str());
     let spans_keys = !report.anomalies.is_empty() && !options.by_key;
-    let is_costly = history.len() > SEARCHED_ROWS_MAX && (cause == STALE_READ || spans_keys);
-    let is_named = cause == LOST_WRITE || is_costly;
+    let is_costly = history.len() > SEARCHED_ROWS_MAX && (cause == Some(STALE_READ) || spans_keys);
+    let is_named = cause == Some(LOST_WRITE) || is_costly;
     if options.explain
         && !is_named
         && !options.model.has_levels()
         && options.model.is_final(report)
         && let Some(culprit) = search(history, options, report)
     {
-        report.details[CULPRIT] = culprit.into();
+        report.details.culprit = Some(culprit);
     }
 }
 
@@ -91,10 +90,9 @@ fn search(history: &History, options: &Options, report: &mut Report) -> Option<u
     }
     if high < last && !report.keys.is_empty() {
         let shorter = check(answers[high], true)?;
-        let cause = &shorter.details["cause"];
+        let cause = shorter.details.cause.as_ref();
         // A prefix cannot show that a write is never seen again.
-        let is_of_the_end =
-            cause["name"] == LOST_WRITE || cause[linearizability::COUNTS_LATER_READS] == true;
+        let is_of_the_end = cause.is_some_and(|it| it.name == LOST_WRITE || it.counts_later_reads);
         let is_short =
             shorter.counterexample.len() <= PROOF_OPS_MAX.max(report.counterexample.len());
         if shorter.verdict == Verdict::Invalid && !is_of_the_end && is_short {

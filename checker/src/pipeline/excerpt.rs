@@ -10,12 +10,12 @@
 //! | all others | unknown |
 
 use hashbrown::HashSet;
-use serde_json::{Value, json};
 
 use crate::glossary;
 use crate::history::steps::{as_invoked, is_transaction};
 use crate::history::{History, Op, Process, Type};
 use crate::model::Model;
+use crate::report::details::Details;
 use crate::report::{Report, Verdict};
 
 /// The models that check an excerpt like a whole history.
@@ -69,8 +69,10 @@ pub(super) fn check(
         });
         (report.explanation, report.counterexample) = (worst.explanation, worst.ops);
         // All other details may rest on anomalies that were removed.
-        let level = report.details.get("expected");
-        report.details = level.map_or(Value::Null, |level| json!({"expected": level}));
+        report.details = Details {
+            expected: report.details.expected,
+            ..Details::default()
+        };
     }
     let note = "the history is an excerpt: it has completions of operations that began before it";
     report.notes.push(note.to_owned());

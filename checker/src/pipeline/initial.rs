@@ -4,9 +4,8 @@
 //! value that nobody wrote, the user may just have forgotten `--initial`.
 
 use hashbrown::HashMap;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::ambiguity::SUGGESTED_INITIAL;
 use super::evidence;
 use crate::history::entry::entries;
 use crate::history::mapping::accesses::{initial_values, may_have_held};
@@ -14,6 +13,7 @@ use crate::history::{History, name};
 use crate::model::InitialHint;
 use crate::model::operation::{is_read, list};
 use crate::model::options::Options;
+use crate::report::details::SuggestedInitial;
 use crate::report::{Report, Verdict};
 use crate::sort::Sort;
 
@@ -63,21 +63,25 @@ pub(super) fn suggest(history: &History, options: &Options, mut report: Report) 
             evidence::require(&model, history, &again.initial, &mut it);
             it.verdict
         });
-        report.details[SUGGESTED_INITIAL] = json!({"value": again.initial, "verdict": verdict});
+        report.details.suggested_initial = Some(SuggestedInitial {
+            value: again.initial,
+            verdict,
+        });
     }
     report
 }
 
 /// Puts the suggestion into words.
 pub(super) fn add_note(report: &mut Report) {
-    let hint = &report.details[SUGGESTED_INITIAL];
-    let advice = match hint["verdict"].as_str() {
-        None => return,
-        Some("invalid") => "if this was its initial value, check again with",
-        Some("valid") => "the history is valid with",
-        Some(_) => "try",
+    let Some(suggested) = &report.details.suggested_initial else {
+        return;
     };
-    let initial = &hint["value"];
+    let advice = match suggested.verdict {
+        Verdict::Invalid => "if this was its initial value, check again with",
+        Verdict::Valid => "the history is valid with",
+        Verdict::Unknown => "try",
+    };
+    let initial = &suggested.value;
     report.notes.push(format!(
         "the first reads return {initial}, which nobody had written: {advice} --initial '{initial}'"
     ));

@@ -19,9 +19,6 @@ use crate::history::{History, NODE_FIELDS, Type, ValueId};
 use crate::model::options::Options;
 use crate::report::{Report, Verdict};
 
-/// The field of a report's details for the unknown fields that change the verdict as parts of the key.
-pub(super) const POSSIBLE_KEYS: &str = "possible_keys";
-
 /// So many operations show how a field is used.
 const ENOUGH: usize = 8;
 
@@ -114,13 +111,13 @@ fn words<'a>(history: &'a History, initial: &'a Value) -> impl Iterator<Item = R
             && Agreement::of(history, column, initial).allows_key(false)
     };
     let reading = |(field, column): (&str, Vec<ValueId>)| {
+        let text = format!(
+            "the history has no keys, and the verdict depends on whether a word in the unknown field {field:?} is one: in a \
+             mapping, write `{field}.path: key` for a URL, `{field}.NAME: key` for a part of an object, or else `{field}: ignore`"
+        );
         let reason = Reason {
-            text: format!(
-                "the history has no keys, and the verdict depends on whether a word in the unknown field {field:?} is one: in a \
-                 mapping, write `{field}.path: key` for a URL, `{field}.NAME: key` for a part of an object, or else `{field}: ignore`"
-            ),
-            lines: field_lines(field, &["ignore"]),
-            detail: Some((POSSIBLE_KEYS, [field].into())),
+            possible_keys: vec![field.to_owned()],
+            ..Reason::new(text, field_lines(field, &["ignore"]))
         };
         Reading::new(reason, keyed(history, [column]))
     };
@@ -145,7 +142,8 @@ fn reason(history: &History, fields: &[&str]) -> Reason {
             parts.join(",key="),
         ),
         lines: fields.iter().flat_map(lines).collect(),
-        detail: Some((POSSIBLE_KEYS, fields.into())),
+        questions: Vec::new(),
+        possible_keys: fields.iter().map(|&it| it.to_owned()).collect(),
     }
 }
 

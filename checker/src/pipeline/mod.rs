@@ -45,7 +45,7 @@ use crate::model::options::Options;
 use crate::model::survey::{self, Survey};
 use crate::model::{Model, Operation};
 use crate::report::{Report, Verdict};
-use ambiguity::{Detector, MAPPING_LINES, Reason};
+use ambiguity::{Detector, Reason};
 
 /// The readings of each are checked with all before it.
 const DETECTORS: [Detector; 11] = [
@@ -143,7 +143,7 @@ fn check_completed(history: &History, unknown_argument: Option<u32>, options: &O
     let (model, started) = (options.model, Instant::now());
     let options = || options.remaining_since(started);
     let mut report = check_strictly(history, &options());
-    if report.details[MAPPING_LINES][0] == misread::numbers_as_text()
+    if report.details.mapping_lines.first() == Some(&misread::numbers_as_text())
         && !history.origin().stated.has_numbers_as_text
     {
         // Such a history is invalid as it is, so a violation with numbers is one in both readings.

@@ -10,9 +10,7 @@ use std::cell::LazyCell;
 use hashbrown::HashSet;
 use serde_json::{Value, json};
 
-use super::ambiguity::{
-    Ambiguity, Case, MAPPING_LINES, Objection, Proof, Reading, Reason, is_decided,
-};
+use super::ambiguity::{Ambiguity, Case, Objection, Proof, Reading, Reason, is_decided};
 use super::conventions;
 use super::initial::is_initial;
 use crate::history::ambiguity::{ADVICE, OpenRow, Outcomes, quoted};
@@ -20,10 +18,8 @@ use crate::history::mapping::{Kind, most_frequent, odd_answers, odd_conditions};
 use crate::history::{History, Type, ValueId, name};
 use crate::model::Model;
 use crate::model::options::Options;
+use crate::report::details::Question;
 use crate::report::{Report, Verdict};
-
-/// The field of a report's details for the questions that keep it from a verdict.
-pub(super) const QUESTIONS: &str = "questions";
 
 /// Further readings are checked while they have at most this many ops together.
 const SPARE_OPS: usize = 1_000;
@@ -65,7 +61,7 @@ pub(super) fn placeholders<'a>(case: &Case<'a, '_>) -> Option<Ambiguity<'a>> {
 
 /// Adds the open questions to a report that has no verdict for another reason, which they may have caused.
 pub(crate) fn mention(history: &History, options: &Options, report: &mut Report) {
-    if is_decided(report) || !report.details[QUESTIONS].is_null() {
+    if is_decided(report) || !report.details.questions.is_empty() {
         return;
     }
     let mut odd = odd_answers(history, &|_| false);
@@ -74,10 +70,10 @@ pub(crate) fn mention(history: &History, options: &Options, report: &mut Report)
     if !open.is_empty() {
         let (list, stored, lines) = list(history, open);
         // A report without such lines has a reason that none is known to settle.
-        if let Some(Value::Array(known)) = report.details.get_mut(MAPPING_LINES) {
-            known.extend(lines);
+        if !report.details.mapping_lines.is_empty() {
+            report.details.mapping_lines.extend(lines);
         }
-        report.details[QUESTIONS] = stored;
+        report.details.questions = stored;
         let reason = report.reason.take().unwrap_or_default();
         report.reason = Some(if reason.ends_with(ADVICE) {
             format!("{reason}; also open: {list}")
@@ -285,12 +281,13 @@ fn reason(history: &History, open: Vec<OpenRow>, is_certain: bool) -> Reason {
     Reason {
         text: format!("the verdict {verb} on the meaning of {list}; {ADVICE}"),
         lines,
-        detail: Some((QUESTIONS, stored)),
+        questions: stored,
+        possible_keys: Vec::new(),
     }
 }
 
 /// The most frequent questions: in words, for the details of a report, and as lines of a mapping.
-fn list(history: &History, mut open: Vec<OpenRow>) -> (String, Value, Vec<Value>) {
+fn list(history: &History, mut open: Vec<OpenRow>) -> (String, Vec<Question>, Vec<Value>) {
     const NAMED_MAX: usize = 3;
     const STORED_MAX: usize = 20;
     open.sort_by_key(|it| it.row);
@@ -298,7 +295,12 @@ fn list(history: &History, mut open: Vec<OpenRow>) -> (String, Value, Vec<Value>
     let (mut named, mut stored, mut lines) = (Vec::new(), Vec::new(), Vec::new());
     for (it, count) in counts.iter().take(STORED_MAX) {
         let ((field, value), outcomes) = (it.subject(), it.outcomes.names());
-        stored.push(json!({"field": field, "value": value, "outcomes": outcomes, "count": count}));
+        stored.push(Question {
+            field: field.to_owned(),
+            value: value.to_owned(),
+            outcomes: outcomes.iter().map(|&it| it.to_owned()).collect(),
+            count: *count as u64,
+        });
         let line = |outcome| json!({"outcomes": {field: {value: outcome}}});
         lines.extend(outcomes.into_iter().map(line));
         named.push(match count - 1 {
@@ -312,5 +314,5 @@ fn list(history: &History, mut open: Vec<OpenRow>) -> (String, Value, Vec<Value>
         1 => " and 1 other value".to_owned(),
         more => format!(" and {more} other values"),
     };
-    (named.join(", ") + &others, stored.into(), lines)
+    (named.join(", ") + &others, stored, lines)
 }

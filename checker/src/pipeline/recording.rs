@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::ambiguity::{Ambiguity, Case, Proof, Reason, SUGGESTED_INITIAL, is_decided};
+use super::ambiguity::{Ambiguity, Case, Proof, Reason, is_decided};
 use super::misread::has_key_and_answer;
 use crate::history::ambiguity::{ADVICE, field_lines};
 use crate::history::{Extent, History, Subject, Type, order};
@@ -28,9 +28,11 @@ pub(super) fn unchecked<'a>(case: &Case<'a, '_>) -> Option<Ambiguity<'a>> {
     let (history, options) = (case.history, case.options);
     let is_valid = case.report.verdict == Verdict::Valid;
     let is_invalid = case.report.verdict == Verdict::Invalid;
-    let hint = &case.report.details[SUGGESTED_INITIAL];
-    let initial = &hint["value"];
-    let zero_helps = (*initial == 0 || *initial == "") && hint["verdict"] != "invalid";
+    let suggested = case.report.details.suggested_initial.as_ref();
+    let helpful = suggested
+        .filter(|it| it.verdict != Verdict::Invalid)
+        .map(|it| &it.value);
+    let zero = helpful.filter(|initial| **initial == 0 || **initial == "");
     let (mut texts, mut lines) = (Vec::new(), Vec::new());
     for subject in history.ambiguities() {
         texts.push(match subject {
@@ -42,7 +44,8 @@ pub(super) fn unchecked<'a>(case: &Case<'a, '_>) -> Option<Ambiguity<'a>> {
                 "the original's field {field:?}, which this copy lacks, may have the keys or the answers: name it in a \
                  mapping, if only as `ignore`, and convert the original again"
             ),
-            Subject::Zeros if is_invalid && zero_helps => {
+            Subject::Zeros if is_invalid => {
+                let Some(initial) = zero else { continue };
                 lines.push(json!({"initial": initial}));
                 format!("the first reads return {initial}, which may stand for no value: use --initial '{initial}'")
             }

@@ -4,37 +4,39 @@
 use std::collections::BTreeMap;
 
 use hashbrown::HashMap;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::history::mapping::most_frequent;
 use crate::history::{History, Process, Row, Type, ValueId};
+use crate::report::details::{ErrorCount, Place, UnknownOutcomes};
 use crate::report::{Report, Verdict};
 
 /// The most errors that are counted separately.
 const ERRORS_MAX: usize = 20;
 
 pub(crate) fn add(history: &History, report: &mut Report) {
-    let ignored: Vec<Value> = history.unused_fields().map(Value::from).collect();
+    let ignored: Vec<String> = history.unused_fields().map(str::to_owned).collect();
     if !ignored.is_empty() {
-        let names: Vec<String> = ignored.iter().map(Value::to_string).collect();
+        let names: Vec<String> = ignored
+            .iter()
+            .map(|it| Value::from(it.as_str()).to_string())
+            .collect();
         let names = names.join(", ");
         let note = format!("ignored the fields that were not recognised: {names}");
         report.notes.push(note);
-        report.details["ignored_fields"] = ignored.into();
+        report.details.ignored_fields = ignored;
     }
     if !history.has_lines() {
         return;
     }
-    if let Some(counts) = unknown_outcomes(history) {
-        report.details["unknown_outcomes"] = counts;
-    }
+    report.details.unknown_outcomes = unknown_outcomes(history);
     if report.verdict == Verdict::Invalid {
-        report.details["lines"] = lines(history, report);
+        report.details.lines = Some(lines(history, report));
     }
 }
 
-/// `{"op", "line"}` for each op of a proof, with `"file"` if there are several.
-fn lines(history: &History, report: &Report) -> Value {
+/// The place of each op of a proof.
+fn lines(history: &History, report: &Report) -> Vec<Place> {
     let findings = report.findings();
     let violations = findings.iter().filter(|it| it.is_violation());
     let ops = violations.flat_map(|it| &it.ops);
@@ -46,19 +48,23 @@ fn lines(history: &History, report: &Report) -> Value {
     };
     let rows = (0..history.len()).filter(is_cited);
     let entry = |row: usize| {
-        let (index, (file, line)) = (history.index(row), history.line(row)?);
-        let mut entry = json!({"op": index, "line": line});
-        if let Some(file) = file {
-            entry["file"] = file.into();
-        }
-        Some((index, entry))
+        let op = history.index(row);
+        let (file, line) = history.line(row)?;
+        Some((
+            op,
+            Place {
+                op,
+                file: file.map(str::to_owned),
+                line: line.into(),
+            },
+        ))
     };
-    let entries: BTreeMap<u64, Value> = rows.filter_map(entry).collect();
+    let entries: BTreeMap<u64, Place> = rows.filter_map(entry).collect();
     entries.into_values().collect()
 }
 
 /// The number of operations of unknown outcome, and their most frequent errors. None if there are none.
-fn unknown_outcomes(history: &History) -> Option<Value> {
+fn unknown_outcomes(history: &History) -> Option<UnknownOutcomes> {
     let count = |type_| history.rows_of(type_).count();
     let known = count(Type::Ok) + count(Type::Fail);
     let total = count(Type::Invoke)
@@ -69,6 +75,12 @@ fn unknown_outcomes(history: &History) -> Option<Value> {
     let mut errors: Vec<ValueId> = errors.map(|it| it.1).collect();
     errors.resize(total.max(errors.len()), ValueId::NULL);
     let counts = most_frequent(errors, |it| *it).into_iter().take(ERRORS_MAX);
-    let entry = |(error, count)| json!({"error": history.values().value(error), "count": count});
-    Some(json!({"count": total, "errors": counts.map(entry).collect::<Value>()}))
+    let errors = counts.map(|(error, count)| ErrorCount {
+        error: history.values().value(error),
+        count: count as u64,
+    });
+    Some(UnknownOutcomes {
+        count: total as u64,
+        errors: errors.collect(),
+    })
 }

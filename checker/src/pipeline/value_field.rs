@@ -5,8 +5,6 @@ use hashbrown::{HashMap, HashSet};
 use super::ambiguity::{Ambiguity, Case, Reading, Reason, is_decided};
 use super::conventions::{is_of_registers, reads_values};
 use super::initial::is_initial;
-use super::key_field::POSSIBLE_KEYS;
-use super::questions::QUESTIONS;
 use crate::history::ambiguity::{ADVICE, field_lines, quoted};
 use crate::history::mapping::Kind;
 use crate::history::mapping::accesses::Access;
@@ -23,7 +21,7 @@ const READS_MIN: usize = 8;
 pub(super) fn fields<'a>(case: &Case<'a, '_>) -> Option<Ambiguity<'a>> {
     let (history, model, report) = (case.history, case.options.model, case.report);
     // Values in an unknown field also look like outcomes or keys, and this is the better explanation.
-    let is_open = !report.details[QUESTIONS].is_null() || !report.details[POSSIBLE_KEYS].is_null();
+    let is_open = !report.details.questions.is_empty() || !report.details.possible_keys.is_empty();
     let can_check = is_decided(report);
     let fields = history.unexplained_fields();
     let readings = fields.filter_map(move |field| reading(history, &model, field, can_check));

@@ -44,12 +44,11 @@ mod solver;
 mod table;
 mod version_order;
 
-pub use crate::model::options::{Assume, Expect, Level};
+pub use crate::level::{Level, LevelStatus};
+pub use crate::model::options::{Assume, Expect};
 pub(crate) use analysis::analyze;
 pub(crate) use analysis::evaluate::Goal;
-pub(crate) use analysis::level_status::LevelStatus;
 pub use named_level::NamedLevel;
-pub(crate) use named_level::violates;
 pub(crate) use report::check;
 pub(crate) use report::timeouts::check_objects;
 pub(crate) use table::{Data, Header, OpKind, ParsedOp, Status, Table, Token};

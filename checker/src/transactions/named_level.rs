@@ -5,17 +5,16 @@ use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
-use serde_json::Value;
 
 use super::anomaly::Guarantee;
 use crate::blame;
 use crate::history::Op;
-use crate::model::level::is_same_name;
-use crate::model::operation::list;
+use crate::level::is_same_name;
 use crate::model::options::Level::{
     self, Causal, ConsistentView, ReadAtomic, ReadCommitted, ReadUncommitted, Serializable,
     SnapshotIsolation, StrictSerializable, StrongSessionSerializable, StrongSnapshotIsolation,
 };
+use crate::report::proof::Dependency;
 use crate::report::{Anomaly, Report, Verdict};
 
 /// An isolation level by any of the names that Elle knows.
@@ -42,9 +41,6 @@ pub struct NamedLevel {
     is_of_objects: bool,
     pub(super) guarantee: Option<Guarantee>,
 }
-
-/// A field in the details of a report whose verdict is that of a session guarantee.
-pub(super) const IS_DECIDED: &str = "is_decided";
 
 /// The kinds of the dependencies that lead from a write to a later transaction.
 type Path = &'static [&'static str];
@@ -168,9 +164,8 @@ impl NamedLevel {
         let Some(name) = self.names.first().filter(|_| is_checked) else {
             return report;
         };
-        report.details["expected"] = (*name).into();
-        let details = report.details.as_object_mut();
-        if details.and_then(|it| it.remove(IS_DECIDED)).is_some() {
+        report.details.expected = Some((*name).to_owned());
+        if std::mem::take(&mut report.details.is_of_guarantee) {
             return report;
         }
         if self.is_of_objects && matches!(&*report.model, "register" | "kv") {
@@ -184,9 +179,8 @@ impl NamedLevel {
             report.notes.push(note);
             return report;
         }
-        if let Some(details) = report.details.as_object_mut() {
-            details.retain(|field, _| !["findings", "refused"].contains(&field.as_str()));
-        }
+        report.details.findings.clear();
+        report.details.refutation = None;
         report.anomalies.retain(|anomaly| self.forbids(anomaly));
         let Some(worst) = report.anomalies.first() else {
             return report.without_verdict(format!(
@@ -205,48 +199,41 @@ impl NamedLevel {
         let has_one_step = |op: &Op| op.value.as_array().is_some_and(|steps| steps.len() == 1);
         let is_of_objects = !anomaly.ops.is_empty() && anomaly.ops.iter().all(has_one_step);
         self.forbidden.contains(&anomaly.name.as_str())
-            || self.weaker.is_some_and(|level| violates(anomaly, level))
-            || (self.is_of_objects && is_of_objects && violates(anomaly, self.stronger))
+            || self
+                .weaker
+                .is_some_and(|level| anomaly.details.violates(level))
+            || (self.is_of_objects && is_of_objects && anomaly.details.violates(self.stronger))
             || path_to_miss(anomaly).is_some_and(|path| self.paths.contains(&&path[..]))
             || (self.name() == "prefix" && is_fork(anomaly))
             || anomaly.name == "garbage-read"
     }
 }
 
-/// True if a level forbids a reported anomaly.
-pub(crate) fn violates(anomaly: &Anomaly, level: Level) -> bool {
-    let weakest = anomaly.details["violates"].as_array().into_iter().flatten();
-    weakest
-        .filter_map(|name| name.as_str()?.parse::<Level>().ok())
-        .any(|other| level.implies(other))
-}
-
 /// True for a cycle in which each transaction that missed a write had read from the one before it, as
 /// in a long fork. No order of commits then has all snapshots as prefixes (Cerone et al., *Algebraic Laws
 /// for Weak Consistency*, 2017).
 fn is_fork(anomaly: &Anomaly) -> bool {
-    let steps = list(&anomaly.details["steps"]);
+    let steps = anomaly.details.steps.as_deref().unwrap_or_default();
     let mut pairs = steps.iter().zip(steps.iter().cycle().skip(1));
     matches!(&*anomaly.name, "G-single" | "G-nonadjacent")
-        && pairs.all(|(step, next)| next["kind"] != "rw" || step["kind"] == "wr")
+        && pairs.all(|(step, next)| next.kind != "rw" || step.kind == "wr")
 }
 
 /// If an anomaly is one transaction that missed a write: how that write had reached it.
 fn path_to_miss(anomaly: &Anomaly) -> Option<Vec<&str>> {
-    let mut steps: Vec<&Value> = anomaly.details["steps"].as_array()?.iter().collect();
+    let mut steps: Vec<&Dependency> = anomaly.details.steps.as_ref()?.iter().collect();
     if anomaly.name.starts_with("G-single") {
-        let miss = steps.iter().position(|step| step["kind"] == "rw")?;
+        let miss = steps.iter().position(|step| step.kind == "rw")?;
         steps.rotate_left(miss);
         // It missed the later versions of that key too.
-        let key = &steps.remove(0)["key"];
-        let is_later = |step: &&&Value| step["kind"] == "ww" && step["key"] == *key;
+        let key = &steps.remove(0).key;
+        let is_later = |step: &&&Dependency| step.kind == "ww" && step.key == *key;
         let later = steps.iter().take_while(is_later).count();
         steps.drain(..later);
     } else if anomaly.name != "causality-violation" {
         return None;
     }
-    let kinds = steps.iter().map(|step| step["kind"].as_str());
-    let mut path: Vec<&str> = kinds.collect::<Option<_>>()?;
+    let mut path: Vec<&str> = steps.iter().map(|step| step.kind.as_str()).collect();
     path.dedup_by(|one, other| one == other && *one == "process");
     // A chain of reads of any length is one of causes and effects.
     if path.iter().all(|kind| *kind == "wr") {

@@ -238,7 +238,7 @@ fn a_history_keeps_its_verdict_however_it_is_written() {
         };
         let may_differ = match (expected, found) {
             (Verdict::Invalid, Verdict::Unknown)
-                if is_asked_as_number(&report.details["questions"][0]) =>
+                if is_asked_as_number(&json!(report.details)["questions"][0]) =>
             {
                 true
             }

@@ -95,7 +95,7 @@ fn a_copy_keeps_the_initial_value_and_the_list_of_ignored_fields() {
     for format in [Format::Jsonl, Format::Edn, Format::Blocks] {
         let report = check(&copy(&original, format), &Options::default());
         assert_eq!(report.verdict, Verdict::Valid, "{format:?}");
-        assert_eq!(report.details["ignored_fields"], json!(["seed"]));
+        assert_eq!(json!(report.details)["ignored_fields"], json!(["seed"]));
     }
 }
 

@@ -227,7 +227,7 @@ fn a_read_of_0_may_precede_a_write_of_0() {
         let report = ordeal_checker::check(&read_text(text), &options);
         assert_eq!(report.verdict.name(), verdict, "{text}{:?}", report.reason);
         assert_eq!(
-            report.details["levels"]["strict-serializable"] == "open",
+            json!(report.details)["levels"]["strict-serializable"] == "open",
             level != "causal" && verdict == "valid"
         );
     }

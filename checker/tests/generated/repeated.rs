@@ -49,7 +49,7 @@ fn a_correct_database_has_a_certificate() {
                 "{level}: {:?}",
                 report.reason
             );
-            assert_eq!(report.details["certificate"]["level"], level);
+            assert_eq!(json!(report.details)["certificate"]["level"], level);
         }
     }
 }
@@ -72,9 +72,9 @@ fn a_recording_without_times_has_a_certificate() {
         &options(&format!("--model rw-register --level {level}")),
     );
     assert_eq!(report.verdict, Verdict::Valid, "{:?}", report.reason);
-    assert_eq!(report.details["certificate"]["level"], level);
+    assert_eq!(json!(report.details)["certificate"]["level"], level);
     assert_eq!(
-        report.details["levels"]["strong-snapshot-isolation"],
+        json!(report.details)["levels"]["strong-snapshot-isolation"],
         "open"
     );
 }
@@ -92,7 +92,7 @@ fn a_violation_that_only_ambiguous_reads_show_has_a_small_proof() {
     let report = check_at(&ops, "strict-serializable");
     assert_eq!(report.verdict, Verdict::Invalid, "{:?}", report.reason);
     assert_eq!(
-        report.details["refused"]["confirmed_by_second_engine"],
+        json!(report.details)["refused"]["confirmed_by_second_engine"],
         true
     );
     assert!(

@@ -41,7 +41,7 @@ fn registers_of_a_correct_database_are_valid() {
     let recipe = transactions(REGISTERS, 500, seed());
     let report = check_recipe(&recipe, Level::StrictSerializable);
     assert_eq!(report.verdict, Verdict::Valid, "{:?}", report.reason);
-    assert_eq!(report.details["levels"]["read-committed"], "holds");
+    assert_eq!(json!(report.details)["levels"]["read-committed"], "holds");
     assert!(report.anomalies.is_empty());
 }
 
@@ -55,7 +55,7 @@ fn snapshot_isolation_has_no_anomaly_but_write_skew() {
         };
         let report = check_recipe(&recipe, Level::StrongSnapshotIsolation);
         assert_eq!(report.verdict, Verdict::Valid, "{object:?}: {report:#?}");
-        assert_eq!(report.details["levels"]["read-committed"], "holds");
+        assert_eq!(json!(report.details)["levels"]["read-committed"], "holds");
         let skew_only = report
             .anomalies
             .iter()
@@ -149,7 +149,7 @@ fn no_order_explains_a_reduced_violation() {
             continue;
         }
         shown += 1;
-        let refused = &report.details["refused"];
+        let refused = &json!(report.details)["refused"];
         assert_eq!(
             refused["confirmed_by_second_engine"], true,
             "round {round}: {:#?}",

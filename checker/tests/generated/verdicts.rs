@@ -164,7 +164,7 @@ fn a_valid_verdict_comes_with_a_linearization_of_each_key() {
                 report.reason
             );
             let ops: Vec<Op> = history.ops().collect();
-            let orders = report.details["certificate"]
+            let orders = json!(report.details)["certificate"]
                 .as_array()
                 .expect("it was asked for");
             assert_eq!(orders.len() as u64, report.figures.keys, "{recipe:?}");
@@ -197,7 +197,7 @@ fn a_counterexample_is_invalid_by_itself() {
                 "{recipe:?}: {:?}",
                 report.reason
             );
-            let confirmed = &report.details["confirmed_by_second_engine"];
+            let confirmed = &json!(report.details)["confirmed_by_second_engine"];
             assert_eq!(*confirmed, json!(true), "{recipe:?}");
             let alone: History = report.counterexample.iter().cloned().collect();
             assert_eq!(
@@ -282,7 +282,7 @@ fn revisions_help_if_they_are_right_and_do_no_harm_if_they_are_wrong() {
     let report = |ops: &[Op]| certified(&ops.iter().cloned().collect(), counter::MODEL);
     let with_revisions = report(&ops);
     assert_eq!(with_revisions.verdict, Verdict::Valid);
-    let order = &with_revisions.details["certificate"][0]["linearization"];
+    let order = &json!(with_revisions.details)["certificate"][0]["linearization"];
     assert_eq!(order.as_array().map(Vec::len), Some(80));
 
     // Only the last clients, with wrong revisions.

@@ -90,7 +90,7 @@ fn weaker_guarantees_agree_with_the_definitions() {
             continue;
         }
         let context = || format!("seed {seed}, round {round}\n{}{report:#?}", show(&calls));
-        let weaker = &report.details["weaker"];
+        let weaker = &json!(report.details)["weaker"];
         let (stale, longest_ms, behind, unwritten) = staleness(&calls);
         assert_eq!(weaker["stale_reads"], json!(stale), "{}", context());
         assert_eq!(weaker["stale_max_ms"], json!(longest_ms), "{}", context());

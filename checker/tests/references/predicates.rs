@@ -212,7 +212,7 @@ fn predicate_reads_agree_with_trying_every_order() {
             for (level, holds) in levels.into_iter().zip(holds) {
                 let wrong = if holds { "violated" } else { "holds" };
                 assert_ne!(
-                    report.details["levels"][level.name()],
+                    json!(report.details)["levels"][level.name()],
                     wrong,
                     "{level}: {}",
                     context()

@@ -19,7 +19,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hashbrown::HashMap;
-use serde_json::{Value, json};
 use smallvec::SmallVec;
 
 use crate::budget::{Budget, BudgetTracker, Exhausted};
@@ -27,6 +26,7 @@ use crate::history::operation::Moment;
 use crate::history::{History, ValueId};
 use crate::model::options::Options;
 use crate::objects::register::{Action, Decoder, NEVER, Operation};
+use crate::report::details::WeakerGuarantees;
 use crate::report::{Report, Verdict};
 use crate::sort::Sort;
 use crate::transactions::{
@@ -56,7 +56,7 @@ pub(super) fn add(history: &History, options: &Options, report: &mut Report) {
     });
     if let Ok(weaker) = Guarantees::find(history, options, &tracker) {
         report.explanation.push(weaker.sentence());
-        report.details["weaker"] = weaker.details();
+        report.details.weaker = Some(weaker.details());
     }
     let peak = tracker.peak_bytes() as u64;
     report.figures.memory_bytes = report.figures.memory_bytes.max(peak);
@@ -142,17 +142,17 @@ impl Guarantees {
         format!("Weaker guarantees: {order}; {reads}{shares}.")
     }
 
-    fn details(&self) -> Value {
-        let staleness = &self.staleness;
-        json!({
-            "sequential": self.sequential.name(),
-            "causal": self.causal.name(),
-            "regular_reads": staleness.stale == 0 && staleness.unwritten == 0,
-            "stale_reads": staleness.stale,
-            "stale_max_ms": staleness.longest_ns / 1_000_000,
-            "versions_behind_max": staleness.versions,
-            "wrong_reads_by_node": staleness.nodes,
-        })
+    fn details(self) -> WeakerGuarantees {
+        let staleness = self.staleness;
+        WeakerGuarantees {
+            sequential: self.sequential,
+            causal: self.causal,
+            regular_reads: staleness.stale == 0 && staleness.unwritten == 0,
+            stale_reads: staleness.stale,
+            stale_max_ms: staleness.longest_ns / 1_000_000,
+            versions_behind_max: staleness.versions,
+            wrong_reads_by_node: staleness.nodes,
+        }
     }
 }
 

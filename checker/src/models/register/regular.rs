@@ -36,9 +36,9 @@ pub(super) const FINDINGS: &[Finding] = &[
 
 pub(super) fn check(history: &History, options: &Options) -> Result<Report, String> {
     let mut report = check_keys(history, options, check_register)?;
-    report.details["expected"] = "regular".into();
+    report.details.expected = Some("regular".to_owned());
     for anomaly in &mut report.anomalies {
-        anomaly.details["violates"] = json!([Level::StrictSerializable]);
+        anomaly.details.violates = Some(vec![Level::StrictSerializable]);
     }
     Ok(report)
 }

@@ -4,11 +4,12 @@
 //! assigned. The values are checked without their versions, which must not decrease from one
 //! operation to a later one.
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::history::entry::{Entry, entries};
 use crate::history::{History, Process, Type, ValueId};
 use crate::one_pass::after_greatest;
+use crate::report::details::{Cause, Details};
 use crate::report::{Report, Verdict};
 use crate::sort::Sort;
 
@@ -76,8 +77,12 @@ pub(super) fn check_order(history: &History, report: &mut Report) {
     report.explanation = vec![reason];
     let rows = [newer.invoked, newer.ended, older.invoked, older.ended];
     report.counterexample = rows.map(|row| history.shown_op(row as usize)).to_vec();
-    report.details = json!({
-        "key": history.values().value(older.key),
-        "cause": {"name": "stale-revision"},
-    });
+    report.details = Details {
+        key: Some(history.values().value(older.key)),
+        cause: Some(Cause {
+            name: "stale-revision".to_owned(),
+            ..Cause::default()
+        }),
+        ..Details::default()
+    };
 }

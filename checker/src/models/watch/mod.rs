@@ -157,7 +157,7 @@ fn check(
         options,
         check_key,
     )?;
-    if report.verdict == Verdict::Valid && report.details["events"].as_u64().unwrap_or(0) == 0 {
+    if report.verdict == Verdict::Valid && report.details.count("events") == 0 {
         report.verdict = Verdict::Unknown;
         report.reason = Some("no watch delivered an event".to_owned());
     }

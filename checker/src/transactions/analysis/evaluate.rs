@@ -3,8 +3,9 @@
 
 use hashbrown::HashSet;
 
-use super::level_status::{Analysis, Facts, LevelStatus, violated_by_cycles};
+use super::level_status::{Analysis, Facts, violated_by_cycles};
 use crate::budget::{BudgetTracker, Exhausted, Meter};
+use crate::level::LevelStatus;
 use crate::model::options::{Assume, Level};
 use crate::transactions::anomaly::{Anomaly, AnomalyKind, Evidence, ExtraOrder, Shape};
 use crate::transactions::detectors::candidates::Candidates;

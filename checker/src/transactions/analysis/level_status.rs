@@ -1,32 +1,13 @@
 //! The status of each isolation level, derived from anomalies, cycles and proofs.
 
 use crate::budget::{BudgetTracker, Exhausted};
+use crate::level::LevelStatus;
 use crate::model::options::Level;
 use crate::transactions::anomaly::{AnomalyKind, ExtraOrder, Findings, Shape};
 use crate::transactions::graph::components::{Components, has_cycle_without_adjacent_rw};
 use crate::transactions::graph::{EdgeKinds, Graph};
 use crate::transactions::proof::certificate::Event;
 use crate::transactions::table::{Data, Table};
-
-/// The verdict on one isolation level.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LevelStatus {
-    Holds,
-    Violated,
-    /// No violation was found, and no proof either.
-    Undecided,
-}
-
-impl LevelStatus {
-    /// The name in reports.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Holds => "holds",
-            Self::Violated => "violated",
-            Self::Undecided => "open",
-        }
-    }
-}
 
 #[derive(Debug)]
 pub(crate) struct Analysis {

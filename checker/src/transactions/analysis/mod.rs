@@ -16,9 +16,10 @@ use super::table::writers::Writers;
 use super::table::{Data, Status, Table};
 use super::version_order::{ListOrder, VersionOrder, VersionedHistory};
 use crate::budget::{BudgetTracker, Exhausted};
+use crate::level::LevelStatus;
 use crate::model::options::Level;
 use evaluate::{Evaluator, Goal};
-use level_status::{Analysis, Facts, LevelStatus};
+use level_status::{Analysis, Facts};
 
 pub(crate) fn analyze(table: &Table, goal: Goal, budget: &BudgetTracker) -> Analysis {
     let mut analysis = analyze_as_observed(table, goal, budget);

@@ -4,8 +4,9 @@
 
 use super::analyze;
 use super::evaluate::Goal;
-use super::level_status::{Analysis, LevelStatus};
+use super::level_status::Analysis;
 use crate::budget::BudgetTracker;
+use crate::level::LevelStatus;
 use crate::model::options::Level;
 use crate::transactions::table::Table;
 use crate::transactions::table::steps::Steps;

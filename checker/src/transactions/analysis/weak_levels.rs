@@ -6,8 +6,9 @@
 //! and its [constraints](crate::transactions::detectors::visibility) have no cycle.
 
 use super::evaluate::Goal;
-use super::level_status::{Analysis, LevelStatus};
+use super::level_status::Analysis;
 use crate::budget::{BudgetTracker, Exhausted};
+use crate::level::LevelStatus;
 use crate::model::options::{Assume, Level};
 use crate::transactions::anomaly::AnomalyKind;
 use crate::transactions::graph::components::{COMPONENT_BYTES, Components};

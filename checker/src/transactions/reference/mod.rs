@@ -16,13 +16,14 @@ use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
 use super::analysis::evaluate::Goal;
-use super::analysis::level_status::{Analysis, LevelStatus};
+use super::analysis::level_status::Analysis;
 use super::analysis::{analyze, weak_levels};
 use super::anomaly::{AnomalyKind, Evidence};
 use super::detectors::rw_register::find_local_anomalies;
 use super::table::Data;
 use super::table::writers::Writers;
 use crate::budget::BudgetTracker;
+use crate::level::LevelStatus;
 use crate::model::options::Level;
 use crate::random::{rounds, seed};
 use certificates::compare_certificate;

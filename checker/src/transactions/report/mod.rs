@@ -7,15 +7,14 @@ mod sources;
 pub(super) mod timeouts;
 
 use hashbrown::HashMap;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::analysis::analyze;
 use super::analysis::evaluate::Goal;
-use super::analysis::level_status::{Analysis, LevelStatus};
+use super::analysis::level_status::Analysis;
 use super::analysis::phantoms::analyze_steps;
 use super::anomaly::{Anomaly, AnomalyKind, Dependency, Evidence, ExtraOrder, Step};
 use super::detectors::lost_writes::{self, LostWrite};
-use super::named_level::violates;
 use super::proof::certificate::Event;
 use super::table::load::{LoadError, load};
 use super::table::steps::Steps;
@@ -24,7 +23,10 @@ use super::table::{Data, NEVER, Table};
 use crate::budget::BudgetTracker;
 use crate::glossary::LOST_WRITE;
 use crate::history::{Call, History, Op};
+use crate::level::LevelStatus;
 use crate::model::options::{Expect, Level, Options};
+use crate::report::details::{Details, Example};
+use crate::report::proof::{self, Certificate, Refutation, Transaction, TransactionEvent};
 use crate::report::{self, Report, Verdict};
 use crate::sort::Sort;
 use explain::{explain, explain_core, explain_lost};
@@ -105,7 +107,7 @@ fn check_in_pool(history: &History, options: &Options, analyze: Analyze) -> Repo
         }
     }
     if let Some((level, events)) = analysis.certificate.as_ref().filter(|_| options.certify) {
-        report.details["certificate"] = reporter.certificate(*level, events);
+        report.details.certificate = Some(reporter.certificate(*level, events));
     }
     if table.has_initial_values && !report.counterexample.is_empty() {
         let note =
@@ -219,14 +221,16 @@ fn names(levels: &[Level]) -> Vec<&'static str> {
     levels.iter().map(|level| level.name()).collect()
 }
 
-fn details(analysis: &Analysis, level: Level) -> Value {
-    let levels = Level::ALL.map(|level| (level.name(), analysis.status(level).name()));
-    json!({
-        "expected": level.name(),
-        "levels": Value::from_iter(levels),
-        "weakest_violated": names(&analysis.weakest_violated()),
-        "strongest_possible": names(&analysis.strongest_possible()),
-    })
+fn details(analysis: &Analysis, level: Level) -> Details {
+    Details {
+        expected: Some(level.name().to_owned()),
+        levels: Level::ALL
+            .map(|level| (level, analysis.status(level)))
+            .into(),
+        weakest_violated: Some(analysis.weakest_violated()),
+        strongest_possible: Some(analysis.strongest_possible()),
+        ..Details::default()
+    }
 }
 
 struct Reporter<'a> {
@@ -307,16 +311,16 @@ impl Reporter<'_> {
             Some(&shown) => format!("{}; {reason}", describe(shown)),
             None => format!("{reason}; in addition, {}", describe(first)),
         });
-        report.details["lost_appends"] = json!(lost.len());
+        report.details.lost_appends = Some(lost.len() as u64);
         let example = shown.copied().unwrap_or(first);
-        report.add_finding(report::Anomaly {
+        report.details.findings.push(report::Anomaly {
             name: LOST_WRITE.to_owned(),
             count: lost.len() as u64,
             // An append after the last read of its key may be lost too.
             is_minimum: true,
             explanation: vec![format!("{}.", describe(example))],
             ops: self.ops(&lost_writes::witnesses(self.table, example)),
-            details: Value::Null,
+            details: Example::default(),
         });
     }
 
@@ -334,7 +338,7 @@ impl Reporter<'_> {
             ),
             Err(exhausted) => format!("cannot look for lost writes: {exhausted}"),
         };
-        report.details["possible_loss"] = json!(note);
+        report.details.possible_loss = Some(note.clone());
         report.notes.push(note);
     }
 
@@ -352,7 +356,7 @@ impl Reporter<'_> {
         let mut anomalies = report.anomalies.iter();
         // The proof is the anomaly of the weakest level, which may be longer than others.
         if report.counterexample.len() <= SHOWN_OPS_MAX
-            && anomalies.any(|it| violates(it, goal.level) && it.ops.len() <= OPS_MAX)
+            && anomalies.any(|it| it.details.violates(goal.level) && it.ops.len() <= OPS_MAX)
         {
             return false;
         }
@@ -362,7 +366,7 @@ impl Reporter<'_> {
                 let txns: Vec<u32> = core.txns.iter().map(|it| it.txn).collect();
                 report.counterexample = self.ops(&txns);
                 report.explanation = explain_core(self.history, self.table, core);
-                report.details["refused"] = self.core(core, &txns);
+                report.details.refutation = Some(self.refutation(core, &txns));
             }
             Err(reason) if report.anomalies.is_empty() => report.notes.push(format!(
                 "the violation could not be reduced to a few transactions: {reason}"
@@ -417,43 +421,43 @@ impl Reporter<'_> {
             .collect()
     }
 
-    fn certificate(&self, level: Level, events: &[Event]) -> Value {
-        let event = |event: &Event| {
-            let (word, txn) = match *event {
-                Event::Start(txn) => ("start", txn),
-                Event::Commit(txn) => ("commit", txn),
-            };
-            json!([word, self.history.index(self.table.invoked(txn) as usize)])
-        };
-        let order: Vec<Value> = events.iter().map(event).collect();
-        json!({"level": level.name(), "order": order})
+    fn certificate(&self, level: Level, events: &[Event]) -> Certificate {
+        let index = |txn: u32| self.history.index(self.table.invoked(txn) as usize);
+        let order = events.iter().map(|event| match *event {
+            Event::Start(txn) => (TransactionEvent::Start, index(txn)),
+            Event::Commit(txn) => (TransactionEvent::Commit, index(txn)),
+        });
+        Certificate::Transactions {
+            level,
+            order: order.collect(),
+        }
     }
 
-    fn core(&self, core: &Core, txns: &[u32]) -> Value {
-        let transactions = core.txns.iter().map(|it| {
-            let mut transaction = self.transaction(txns, it.txn);
-            transaction["wrote_only"] = json!(it.writes_only);
-            transaction
+    fn refutation(&self, core: &Core, txns: &[u32]) -> Refutation {
+        let transactions = core.txns.iter().map(|it| Transaction {
+            wrote_only: Some(it.writes_only),
+            ..self.transaction(txns, it.txn)
         });
-        let read = |read: &AmbiguousRead| {
-            let mut value = self.dependency(Dependency::Wr {
+        let ambiguous_read = |read: &AmbiguousRead| {
+            let dependency = self.dependency(Dependency::Wr {
                 version: read.version,
             });
-            value["to"] = json!(position(txns, read.txn));
-            value["from"] = read
-                .writers
-                .iter()
-                .map(|&it| json!(position(txns, it)))
-                .collect();
-            value
+            proof::AmbiguousRead {
+                from: read.writers.iter().map(|&it| position(txns, it)).collect(),
+                to: position(txns, read.txn),
+                kind: dependency.kind,
+                key: dependency.key.unwrap_or_default(),
+                value: dependency.value.unwrap_or_default(),
+                predicate: dependency.predicate,
+            }
         };
-        json!({
-            "level": core.level.name(),
-            "transactions": transactions.collect::<Vec<_>>(),
-            "steps": self.steps(txns, &core.steps),
-            "ambiguous_reads": core.ambiguous.iter().map(read).collect::<Vec<_>>(),
-            "confirmed_by_second_engine": core.confirmed,
-        })
+        Refutation {
+            level: core.level,
+            transactions: transactions.collect(),
+            steps: self.steps(txns, &core.steps),
+            ambiguous_reads: core.ambiguous.iter().map(ambiguous_read).collect(),
+            confirmed_by_second_engine: core.confirmed,
+        }
     }
 
     fn anomaly(
@@ -471,12 +475,13 @@ impl Reporter<'_> {
             | Evidence::MissedWrite { path: steps, .. } => steps.as_slice(),
             _ => &[],
         };
-        let details = json!({
-            "transactions": transactions.collect::<Vec<_>>(),
-            "steps": self.steps(&txns, steps),
-            "smallest": anomaly.smallest,
-            "violates": names(violated),
-        });
+        let details = Example {
+            transactions: Some(transactions.collect()),
+            steps: Some(self.steps(&txns, steps)),
+            smallest: Some(anomaly.smallest),
+            violates: Some(violated.to_vec()),
+            ..Example::default()
+        };
         let explanation =
             with_explanation.then(|| explain(self.history, self.table, anomaly, violated));
         report::Anomaly {
@@ -491,58 +496,61 @@ impl Reporter<'_> {
     }
 
     /// One of `txns`, with the indexes of its operations.
-    fn transaction(&self, txns: &[u32], txn: u32) -> Value {
+    fn transaction(&self, txns: &[u32], txn: u32) -> Transaction {
         let table = self.table;
         let index = |row: u32| (row != NEVER).then(|| self.history.index(row as usize));
-        json!({
-            "name": format!("T{}", position(txns, txn).map_or(0, |at| at + 1)),
-            "process": self.history.row(table.invoked(txn) as usize).process,
-            "invoked": index(table.invoked(txn)),
-            "completed": index(table.completed(txn)),
-        })
+        Transaction {
+            name: format!("T{}", position(txns, txn).map_or(0, |at| at + 1)),
+            process: self.history.row(table.invoked(txn) as usize).process,
+            invoked: index(table.invoked(txn)),
+            completed: index(table.completed(txn)),
+            wrote_only: None,
+        }
     }
 
     /// The steps, with transactions as positions in `txns`.
-    fn steps(&self, txns: &[u32], steps: &[Step]) -> Vec<Value> {
-        let step = |step: &Step| {
-            let mut value = self.dependency(step.dependency);
-            value["from"] = json!(position(txns, step.from));
-            value["to"] = json!(position(txns, step.to));
-            if let Dependency::Visible { reader, .. } = step.dependency {
-                value["reader"] = json!(position(txns, reader));
-            }
-            value
+    fn steps(&self, txns: &[u32], steps: &[Step]) -> Vec<proof::Dependency> {
+        let step = |step: &Step| proof::Dependency {
+            from: position(txns, step.from),
+            to: position(txns, step.to),
+            reader: match step.dependency {
+                Dependency::Visible { reader, .. } => position(txns, reader),
+                _ => None,
+            },
+            ..self.dependency(step.dependency)
         };
         steps.iter().map(step).collect()
     }
 
-    fn dependency(&self, dependency: Dependency) -> Value {
+    /// A dependency, still without its transactions.
+    fn dependency(&self, dependency: Dependency) -> proof::Dependency {
+        let of_kind = |kind: &str| proof::Dependency {
+            kind: kind.to_owned(),
+            ..proof::Dependency::default()
+        };
         let (kind, version, next) = match dependency {
             Dependency::Ww { before, after } => ("ww", before, Some(after)),
             Dependency::Wr { version } if self.table.is_order(version) => {
-                return json!({"kind": "process"});
+                return of_kind("process");
             }
             Dependency::Wr { version } => ("wr", version, None),
             Dependency::Rw { read, after } => ("rw", read, Some(after)),
             Dependency::Visible { read, older, .. } => ("seen", older, Some(read)),
-            Dependency::Process => return json!({"kind": "process"}),
-            Dependency::Realtime => return json!({"kind": "realtime"}),
+            Dependency::Process => return of_kind("process"),
+            Dependency::Realtime => return of_kind("realtime"),
         };
+
         let table = self.table;
         let parse = |text: &str| serde_json::from_str::<Value>(text).unwrap_or_default();
-        let (key, shadow) = (table.key_of(version), table.shadow(table.key_of(version)));
-        let mut value = json!({
-            "kind": kind,
-            "key": parse(shadow.map_or(table.key_text(key), |it| it.0)),
-            "value": parse(table.value_text(version)),
-        });
-        if let Some((_, filter)) = shadow {
-            value["predicate"] = parse(filter);
+        let key = table.key_of(version);
+        let shadow = table.shadow(key);
+        proof::Dependency {
+            key: Some(parse(shadow.map_or(table.key_text(key), |(key, _)| key))),
+            value: Some(parse(table.value_text(version))),
+            next: next.map(|next| parse(table.value_text(next))),
+            predicate: shadow.map(|(_, filter)| parse(filter)),
+            ..of_kind(kind)
         }
-        if let Some(next) = next {
-            value["next"] = parse(table.value_text(next));
-        }
-        value
     }
 }
 

@@ -1,15 +1,14 @@
 //! Reports on session guarantees. Causal consistency implies them all.
 
-use serde_json::json;
-
 use super::Reporter;
 use crate::budget::BudgetTracker;
+use crate::level::LevelStatus;
 use crate::model::options::{Level, Options};
 use crate::report::{Report, Verdict};
-use crate::transactions::analysis::level_status::{Analysis, LevelStatus};
+use crate::transactions::analysis::level_status::Analysis;
 use crate::transactions::anomaly::{Anomaly, AnomalyKind, Evidence, ExtraOrder, Shape};
 use crate::transactions::detectors::sessions::{Outcome, check};
-use crate::transactions::named_level::{IS_DECIDED, NamedLevel};
+use crate::transactions::named_level::NamedLevel;
 use crate::transactions::table::Data;
 
 impl Reporter<'_> {
@@ -29,7 +28,7 @@ impl Reporter<'_> {
         let mut report = Report::new(&causal.model, Verdict::Valid);
         report.figures = causal.figures.clone();
         report.details = super::details(analysis, Level::Causal);
-        report.details[IS_DECIDED] = json!(true);
+        report.details.is_of_guarantee = true;
         match check(self.table, guarantee, budget).ok()? {
             Outcome::Violated(evidence) => {
                 let kind = match evidence {

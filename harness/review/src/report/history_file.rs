@@ -48,23 +48,17 @@ pub fn page_of_history(
                 .copied()
                 .unwrap_or(0);
         };
-        let of_anomalies = report.anomalies.iter_mut().flat_map(|it| &mut it.ops);
+        let anomalies = report
+            .anomalies
+            .iter_mut()
+            .chain(&mut report.details.findings);
+        let of_anomalies = anomalies.flat_map(|it| &mut it.ops);
         report
             .counterexample
             .iter_mut()
             .chain(of_anomalies)
             .for_each(retime);
-        if let Some(findings) = report.details.get_mut("findings")
-            && let Ok(mut others) =
-                serde_json::from_value::<Vec<ordeal_checker::Anomaly>>(findings.clone())
-        {
-            others
-                .iter_mut()
-                .flat_map(|it| &mut it.ops)
-                .for_each(retime);
-            *findings = serde_json::json!(others);
-        }
-        let name = match report.details["expected"].as_str() {
+        let name = match &report.details.expected {
             Some(level) => format!("{} ({level})", report.model),
             None => report.model.clone(),
         };

@@ -84,17 +84,15 @@ struct Loss {
 impl Loss {
     /// True if the same element has been missing for so long that no replica can still be catching up.
     fn is_lasting(&mut self, report: &Report) -> bool {
-        let lost = report.anomalies.iter().find(|it| it.name == "lost");
-        let Some(details) = lost.map(|it| &it.details) else {
+        let Some(lost) = set_full::Loss::of(report) else {
             self.missing = None;
             return false;
         };
-        let element = json!([details["key"], details["element"]]);
-        let missed_ns = details["missed_ns"].as_u64().unwrap_or(0);
+        let element = json!([lost.key, lost.element]);
         self.missing.take_if(|(earlier, _)| *earlier != element);
-        let (_, first_ns) = self.missing.get_or_insert((element, missed_ns));
+        let (_, first_ns) = self.missing.get_or_insert((element, lost.missed_ns));
         set_full::has_lasting_loss(report)
-            && Duration::from_nanos(missed_ns.saturating_sub(*first_ns)) >= self.converge
+            && Duration::from_nanos(lost.missed_ns.saturating_sub(*first_ns)) >= self.converge
     }
 }
 

@@ -394,7 +394,8 @@ serve(Register)
                 .map_or(built_in.verdict, |_| Verdict::Valid);
             assert_eq!(own.verdict, verdict, "seed {seed}: {built_in:#?} {own:#?}");
             assert_ne!(
-                own.details["confirmed_by_second_engine"], false,
+                own.details.confirmed_by_second_engine,
+                Some(false),
                 "seed {seed}"
             );
             invalid += usize::from(verdict == Verdict::Invalid);

@@ -1,9 +1,10 @@
 //! What the harness notes in the `details` of a report or of an anomaly.
 //!
-//! The checker's types keep these as JSON, which is also how they are stored. Only this module knows the keys.
+//! The checker's types keep these as untyped fields, and never read them. Only this module knows the keys.
 
 use std::collections::BTreeSet;
 
+use ordeal_checker::findings::Example;
 use ordeal_checker::{Anomaly, Report};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -68,12 +69,17 @@ pub struct Incident {
 impl Incident {
     /// Those that are violations.
     pub fn all(report: &Report) -> Vec<Incident> {
-        Vec::deserialize(&report.details[INCIDENTS]).unwrap_or_default()
+        Incident::noted_under(INCIDENTS, report)
     }
 
     /// Those that no fault explains for certain, and that prove no bug.
     pub fn undecided(report: &Report) -> Vec<Incident> {
-        Vec::deserialize(&report.details[UNDECIDED]).unwrap_or_default()
+        Incident::noted_under(UNDECIDED, report)
+    }
+
+    fn noted_under(key: &str, report: &Report) -> Vec<Incident> {
+        let noted = report.details.other.get(key).unwrap_or(&Value::Null);
+        Vec::deserialize(noted).unwrap_or_default()
     }
 
     pub fn note_in(all: Vec<Incident>, report: &mut Report) {
@@ -103,7 +109,7 @@ impl Incident {
             }
         }
         if !distinct.is_empty() {
-            report.details[key] = json!(distinct);
+            report.details.other.insert(key.to_owned(), json!(distinct));
         }
     }
 }
@@ -122,13 +128,13 @@ pub struct Sighting {
 
 impl Sighting {
     pub fn of(anomaly: &Anomaly) -> Option<Sighting> {
-        Sighting::deserialize(&anomaly.details).ok()
+        Sighting::deserialize(json!(anomaly.details)).ok()
     }
 }
 
-impl From<Sighting> for Value {
-    fn from(sighting: Sighting) -> Value {
-        json!(sighting)
+impl From<Sighting> for Example {
+    fn from(sighting: Sighting) -> Example {
+        serde_json::from_value(json!(sighting)).expect("every object is an example")
     }
 }
 
@@ -143,17 +149,19 @@ pub enum Ground {
 
 impl Ground {
     pub fn of(report: &Report) -> Option<Ground> {
-        if report.details[PROGRAM_FAILED] == true {
+        let noted = &report.details.other;
+        if noted.get(PROGRAM_FAILED).is_some_and(|it| it == true) {
             return Some(Ground::ProgramFailed);
         }
-        let exit_ns = report.details.get(EXIT_NS)?.as_u64();
+        let exit_ns = noted.get(EXIT_NS)?.as_u64();
         Some(Ground::Crash { exit_ns })
     }
 
     pub fn note_in(self, report: &mut Report) {
-        match self {
-            Ground::ProgramFailed => report.details[PROGRAM_FAILED] = true.into(),
-            Ground::Crash { exit_ns } => report.details[EXIT_NS] = exit_ns.into(),
-        }
+        let (key, value) = match self {
+            Ground::ProgramFailed => (PROGRAM_FAILED, true.into()),
+            Ground::Crash { exit_ns } => (EXIT_NS, exit_ns.into()),
+        };
+        report.details.other.insert(key.to_owned(), value);
     }
 }

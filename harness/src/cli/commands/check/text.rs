@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ordeal_checker::Report;
+use ordeal_checker::findings::Place;
 use regex_lite::{Captures, Regex};
-use serde::Deserialize;
 
 /// The number of lines of an explanation that are shown without `--explain`.
 const SHORT: usize = 12;
 
 pub(super) fn text(report: &Report, explain: bool) -> String {
     let figures = &report.figures;
-    let level = report.details["expected"].as_str();
+    let level = report.details.expected.as_ref();
     let mut lines = vec![format!(
         "{}: {}{}, {}, {}, {:.1} ms",
         report.verdict.name(),
@@ -61,19 +61,14 @@ pub(super) fn text(report: &Report, explain: bool) -> String {
 fn unknown_outcomes(report: &Report, explain: bool) -> Option<String> {
     const ERRORS_MAX: usize = 5;
     const CHARS_MAX: usize = 100;
-    let counts = &report.details["unknown_outcomes"];
-    let total = counts["count"].as_u64()?;
-    let mut rest = total;
+    let unknown = report.details.unknown_outcomes.as_ref()?;
+    let shown = if explain { usize::MAX } else { ERRORS_MAX };
+    let mut rest = unknown.count;
     let mut parts = Vec::new();
-    for entry in
-        counts["errors"]
-            .as_array()?
-            .iter()
-            .take(if explain { usize::MAX } else { ERRORS_MAX })
-    {
-        let count = entry["count"].as_u64()?;
+    for entry in unknown.errors.iter().take(shown) {
+        let count = entry.count;
         rest = rest.saturating_sub(count);
-        parts.push(match entry["error"].as_str() {
+        parts.push(match entry.error.as_str() {
             Some(error) if error.chars().count() > CHARS_MAX => {
                 format!("{count} × {:?}…", format!("{error:.CHARS_MAX$}"))
             }
@@ -84,22 +79,14 @@ fn unknown_outcomes(report: &Report, explain: bool) -> Option<String> {
     parts.extend((rest > 0).then(|| format!("{rest} others")));
     Some(format!(
         "note: {} of unknown outcome: {}",
-        count(total, "operation"),
+        count(unknown.count, "operation"),
         parts.join(", ")
     ))
 }
 
-/// The place of an op in the user's files.
-#[derive(Deserialize)]
-struct Place {
-    op: u64,
-    file: Option<String>,
-    line: u64,
-}
-
 /// Adds the line in the user's file to each op that a text names, and lists the lines of the whole proof.
 fn cite(mut texts: Vec<String>, report: &Report, explain: bool) -> Vec<String> {
-    let places = Vec::<Place>::deserialize(&report.details["lines"]).unwrap_or_default();
+    let places = report.details.lines.as_deref().unwrap_or_default();
     if places.is_empty() {
         return texts;
     }
@@ -112,7 +99,7 @@ fn cite(mut texts: Vec<String>, report: &Report, explain: bool) -> Vec<String> {
             *text = format!("{text} [{}]", list(named, explain));
         }
     }
-    texts.push(format!("the proof is in {}", list(&places, explain)));
+    texts.push(format!("the proof is in {}", list(places, explain)));
     texts
 }
 

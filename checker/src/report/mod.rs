@@ -1,9 +1,13 @@
 //! The result of a check, as data.
 
+pub(crate) mod details;
+pub(crate) mod proof;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::history::Op;
+use details::{Details, Example};
 
 /// The outcome of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -68,9 +72,9 @@ pub struct Report {
     pub notes: Vec<String>,
     /// Sizes and times.
     pub figures: Figures,
-    /// More data. Its fields depend on the model.
-    #[serde(default, skip_serializing_if = "Value::is_null")]
-    pub details: Value,
+    /// What else was found. That depends on the model.
+    #[serde(default, skip_serializing_if = "Details::is_empty")]
+    pub details: Details,
 }
 
 /// The result for one key.
@@ -102,8 +106,8 @@ pub struct Anomaly {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ops: Vec<Op>,
     /// The example as data.
-    #[serde(default, skip_serializing_if = "Value::is_null")]
-    pub details: Value,
+    #[serde(default, skip_serializing_if = "Example::is_empty")]
+    pub details: Example,
 }
 
 /// Operations of one name that a model does not understand for the same reason.
@@ -153,17 +157,7 @@ impl Report {
             explanation: Vec::new(),
             notes: Vec::new(),
             figures: Figures::default(),
-            details: Value::Null,
-        }
-    }
-
-    /// Stores a finding that is not one of the anomalies, such as their common cause. See
-    /// [`Report::findings`].
-    pub(crate) fn add_finding(&mut self, finding: Anomaly) {
-        let finding = serde_json::to_value(finding).unwrap_or_default();
-        match &mut self.details["findings"] {
-            Value::Array(findings) => findings.push(finding),
-            none => *none = Value::Array(vec![finding]),
+            details: Details::default(),
         }
     }
 
@@ -171,12 +165,12 @@ impl Report {
     pub(crate) fn lacks_evidence(&mut self, missing: &str) {
         self.verdict = Verdict::Unknown;
         self.reason = Some(format!("no evidence: {missing}"));
-        self.details["missing_evidence"] = missing.into();
+        self.details.missing_evidence = Some(missing.to_owned());
     }
 
     /// What the history lacks, if it has no violation but is unknown because too little happened.
     pub fn missing_evidence(&self) -> Option<&str> {
-        self.details["missing_evidence"].as_str()
+        self.details.missing_evidence.as_deref()
     }
 
     /// Replaces the verdict by unknown, and removes the evidence.

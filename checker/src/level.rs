@@ -46,6 +46,20 @@ pub enum Level {
     StrictSerializable,
 }
 
+/// The verdict on one level.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum LevelStatus {
+    /// The history satisfies it.
+    Holds,
+    /// The history violates it.
+    Violated,
+    /// No violation was found, and no proof either.
+    #[default]
+    #[serde(rename = "open")]
+    Undecided,
+}
+
 use Level::{
     Causal, ConsistentView, CursorStability, MonotonicAtomicView, ReadAtomic, ReadCommitted,
     ReadUncommitted, RepeatableRead, Serializable, SnapshotIsolation, StrictSerializable,

@@ -23,22 +23,27 @@
 //! assert_eq!(finding.operations.len(), 2);
 //! ```
 
-mod proof;
-
 use std::collections::BTreeMap;
 
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde::Serialize;
 
 pub use crate::glossary::Kind;
 use crate::glossary::{self, LOST_WRITE, NOT_LINEARIZABLE, POSSIBLE_LOSS, STALE_READ};
 use crate::history::Op;
 pub use crate::history::operation::{Moment, Operation};
+use crate::level::{Level, LevelStatus};
+#[doc(hidden)]
+pub use crate::report::details::{
+    Cause, Details, ErrorCount, Example, Place, Question, SuggestedInitial, UnknownOutcomes,
+    WeakerGuarantees,
+};
+#[doc(hidden)]
+pub use crate::report::proof::{
+    AmbiguousRead, Certificate, Linearization, Refutation, ShownOperation, TransactionEvent,
+};
+pub use crate::report::proof::{Dependency, PartialOrder, Transaction};
 use crate::report::{Anomaly, Report, Verdict};
 use crate::sort::Sort;
-use crate::transactions::Level;
-pub use proof::{Dependency, PartialOrder, Transaction};
 
 /// A kind of anomaly that a check found, with one example.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -90,20 +95,16 @@ pub enum Severity {
 }
 
 /// How stale the reads of registers were.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Staleness {
     /// The number of reads that returned a value that had certainly been replaced.
-    #[serde(alias = "stale_reads")]
     pub reads: u64,
     /// The longest time since the replacement.
-    #[serde(default, alias = "stale_max_ms")]
     pub longest_ms: u64,
     /// The largest number of versions that a read was behind.
-    #[serde(default, alias = "versions_behind_max")]
     pub versions: u64,
     /// The number of stale reads and of reads of unwritten values, by the node that answered.
-    #[serde(default, alias = "wrong_reads_by_node")]
     pub by_node: BTreeMap<String, u64>,
 }
 
@@ -123,10 +124,10 @@ impl Finding {
             explanation: anomaly.explanation.clone(),
             ops: anomaly.ops.clone(),
             operations: Operation::pair(&anomaly.ops),
-            time_ns: last_op.or_else(|| anomaly.details["time_ns"].as_u64()),
-            transactions: list(&anomaly.details["transactions"]),
-            dependencies: list(&anomaly.details["steps"]),
-            orders: list(&anomaly.details["partial_linearizations"]),
+            time_ns: last_op.or(anomaly.details.time_ns),
+            transactions: anomaly.details.transactions.clone().unwrap_or_default(),
+            dependencies: anomaly.details.steps.clone().unwrap_or_default(),
+            orders: Vec::new(),
         }
     }
 
@@ -134,10 +135,6 @@ impl Finding {
     pub fn is_violation(&self) -> bool {
         self.severity == Severity::Violation
     }
-}
-
-fn list<T: DeserializeOwned>(value: &Value) -> Vec<T> {
-    Vec::deserialize(value).unwrap_or_default()
 }
 
 impl Report {
@@ -149,7 +146,7 @@ impl Report {
         for anomaly in &self.anomalies {
             let severity = if violations.iter().any(|it| it.name == anomaly.name) {
                 Severity::Violation
-            } else if self.details["expected"].is_string() {
+            } else if self.details.expected.is_some() {
                 Severity::Allowed
             } else {
                 Severity::Remark
@@ -159,30 +156,39 @@ impl Report {
                 ..Finding::of_anomaly(anomaly)
             });
         }
-        let mut others = self.other_findings();
-        let is_proven = !violations.is_empty() && self.details["refused"].is_null();
-        if self.verdict == Verdict::Invalid && !is_proven {
-            others.push(self.counterexample_as_anomaly());
-        }
-        let others = others.iter().map(|anomaly| Finding {
+
+        let other_finding = |anomaly: &Anomaly| Finding {
             severity: match anomaly.name.as_str() {
                 POSSIBLE_LOSS => Severity::Doubt,
                 _ => Severity::Violation,
             },
             is_anomaly: false,
             ..Finding::of_anomaly(anomaly)
-        });
-        findings.extend(others);
+        };
+        findings.extend(self.other_findings().iter().map(other_finding));
+
+        let is_proven = !violations.is_empty() && self.details.refutation.is_none();
+        if self.verdict == Verdict::Invalid && !is_proven {
+            findings.push(Finding {
+                orders: self
+                    .details
+                    .partial_linearizations
+                    .clone()
+                    .unwrap_or_default(),
+                ..other_finding(&self.counterexample_as_anomaly())
+            });
+        }
+
         findings
             .retain(|it| it.is_anomaly || !it.is_violation() || self.verdict == Verdict::Invalid);
         findings.order_by(|it| (it.severity, it.kind != Kind::LostWrite));
         findings
     }
 
-    /// The findings of [`Report::add_finding`], and those of which a report has only a trace.
+    /// The findings that are not anomalies, and those of which a report has only a trace.
     fn other_findings(&self) -> Vec<Anomaly> {
-        let mut found: Vec<Anomaly> = list(&self.details["findings"]);
-        let lost = self.details["lost_appends"].as_u64();
+        let mut found: Vec<Anomaly> = self.details.findings.clone();
+        let lost = self.details.lost_appends;
         let traces = [
             lost.map(|count| (LOST_WRITE, count, self.reason.as_deref())),
             self.possible_loss().map(|it| (POSSIBLE_LOSS, 1, Some(it))),
@@ -195,7 +201,7 @@ impl Report {
                     is_minimum: true,
                     explanation: text.map(str::to_owned).into_iter().collect(),
                     ops: Vec::new(),
-                    details: Value::Null,
+                    details: Example::default(),
                 });
             }
         }
@@ -204,19 +210,20 @@ impl Report {
 
     /// The violation that the counterexample proves.
     fn counterexample_as_anomaly(&self) -> Anomaly {
-        let (cause, refused) = (&self.details["cause"], &self.details["refused"]);
+        let cause = self.details.cause.as_ref();
+        let refutation = self.details.refutation.as_ref();
         let stale = self.staleness().map(|it| it.reads).filter(|&it| it > 0);
-        let level = refused["level"].as_str();
-        let level = level.or(self.details["expected"].as_str());
-        let name = match (cause["name"].as_str(), level) {
-            (Some(name), _) => name.to_owned(),
+        let level = refutation.map(|it| it.level.name());
+        let level = level.or(self.details.expected.as_deref());
+        let name = match (cause, level) {
+            (Some(cause), _) => cause.name.clone(),
             (None, Some(level)) => format!("not-{level}"),
             (None, None) if stale.is_some() => STALE_READ.to_owned(),
             (None, None) if self.keys.is_empty() => "violation".to_owned(),
             (None, None) => NOT_LINEARIZABLE.to_owned(),
         };
         let counted = stale.filter(|_| name == STALE_READ);
-        let counted = counted.or(cause["count"].as_u64());
+        let counted = counted.or(cause.and_then(|it| it.count));
         let invalid_keys = self.keys.iter().filter(|it| it.verdict == Verdict::Invalid);
         let covers_all_keys = name == STALE_READ || invalid_keys.count() <= 1;
         let mut explanation = self.explanation.clone();
@@ -229,40 +236,46 @@ impl Report {
             is_minimum: counted.is_none() || !covers_all_keys,
             explanation,
             ops: self.counterexample.clone(),
-            details: serde_json::json!({
-                "transactions": refused["transactions"],
-                "steps": refused["steps"],
-                "partial_linearizations": self.details["partial_linearizations"],
-            }),
+            details: Example {
+                transactions: refutation.map(|it| it.transactions.clone()),
+                steps: refutation.map(|it| it.steps.clone()),
+                ..Example::default()
+            },
         }
     }
 
     /// Why acknowledged writes may be lost, although the expected isolation level holds.
     pub fn possible_loss(&self) -> Option<&str> {
-        self.details["possible_loss"].as_str()
+        self.details.possible_loss.as_deref()
     }
 
     /// The isolation level that was checked. None for models without levels.
     pub fn expected_level(&self) -> Option<Level> {
-        self.details["expected"].as_str()?.parse().ok()
+        self.details.expected.as_ref()?.parse().ok()
     }
 
     /// All levels that are violated. For registers, only causal consistency is listed.
     pub fn violated_levels(&self) -> Vec<Level> {
+        let causal = self.details.weaker.as_ref().map(|it| &it.causal);
         let is_violated = |level: &Level| {
-            self.details["levels"][level.name()] == "violated"
-                || (*level == Level::Causal && self.details["weaker"]["causal"] == "violated")
+            let of_registers = causal.filter(|_| *level == Level::Causal);
+            self.details.levels.get(level).or(of_registers) == Some(&LevelStatus::Violated)
         };
         Level::ALL.into_iter().filter(is_violated).collect()
     }
 
     /// The violated levels that imply no other violated level.
     pub fn weakest_violated_levels(&self) -> Vec<Level> {
-        list(&self.details["weakest_violated"])
+        self.details.weakest_violated.clone().unwrap_or_default()
     }
 
     /// How stale the reads were, if registers are not linearizable and the budget sufficed to tell.
     pub fn staleness(&self) -> Option<Staleness> {
-        Staleness::deserialize(&self.details["weaker"]).ok()
+        self.details.weaker.as_ref().map(|weaker| Staleness {
+            reads: weaker.stale_reads,
+            longest_ms: weaker.stale_max_ms,
+            versions: weaker.versions_behind_max,
+            by_node: weaker.wrong_reads_by_node.clone(),
+        })
     }
 }
