@@ -2,7 +2,7 @@
 //!
 //! [`Model::sequential`] and [`Model::inspecting`] make a [`Model`] that works wherever a built-in
 //! one does. For a sequential model with types of its own, [`Specification`](crate::Specification)
-//! is faster. An [`OwnedModel`] takes a definition that does not live forever.
+//! is faster.
 //!
 //! # Examples
 //! ```
@@ -39,6 +39,8 @@
 //! assert_eq!(report.verdict, Verdict::Invalid);
 //! ```
 
+use std::ops::Deref;
+use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 
 use hashbrown::HashSet;
@@ -46,7 +48,7 @@ use hashbrown::HashSet;
 use crate::history::History;
 use crate::model::Model;
 pub use crate::model::custom::{Call, Definition, Input, Inspection, Sequential, Violation};
-use crate::model::link::{Custom, Link, Loan, Shared};
+use crate::model::definition::{Custom, OfInspection, OfSequential, Owner};
 use crate::model::options::Options;
 use crate::report::details::Example;
 use crate::report::{Anomaly, Report, Verdict};
@@ -54,81 +56,45 @@ use crate::sort::Sort;
 use crate::{glossary, integer, linearizability};
 
 impl Model {
-    /// A model whose objects must be linearizable with respect to these steps.
-    pub fn sequential(steps: &'static dyn Sequential) -> Model {
-        let custom = Custom::Sequential(steps);
-        model(steps.name(), custom, Link::Static(custom))
-    }
-
-    /// A model that holds if this check finds nothing.
-    pub fn inspecting(inspection: &'static dyn Inspection) -> Model {
-        let custom = Custom::Inspection(inspection);
-        model(inspection.name(), custom, Link::Static(custom))
-    }
-}
-
-/// A model that owns its definition, and frees it when it is dropped.
-///
-/// # Examples
-/// ```
-/// # use std::sync::Arc;
-/// # use ordeal_checker::custom::{OwnedModel, Sequential};
-/// # use ordeal_checker::{Options, Report, check, history::History};
-/// fn judge(history: &History, steps: Arc<dyn Sequential + Send>) -> Report {
-///     let owned = OwnedModel::sequential(steps);
-///     check(history, &Options::new(owned.model()))
-/// }
-/// ```
-#[derive(Debug)]
-pub struct OwnedModel {
-    model: Model,
-    _loan: Loan,
-}
-
-impl OwnedModel {
-    /// Like [`Model::sequential`].
-    pub fn sequential(steps: Arc<dyn Sequential + Send>) -> OwnedModel {
-        OwnedModel::new(&Shared::Sequential(steps))
-    }
-
-    /// Like [`Model::inspecting`].
-    pub fn inspecting(inspection: Arc<dyn Inspection + Send>) -> OwnedModel {
-        OwnedModel::new(&Shared::Inspection(inspection))
-    }
-
-    fn new(shared: &Shared) -> OwnedModel {
-        let loan = Loan::new(shared);
-        OwnedModel {
-            model: model(loan.name, shared.custom(), loan.link()),
-            _loan: loan,
+    /// A model whose objects must be linearizable with respect to these steps. It keeps the pointer, which may be
+    /// a `Box`, an `Arc` or a static reference.
+    pub fn sequential<S: Sequential>(
+        steps: impl Deref<Target = S> + Send + Sync + RefUnwindSafe + 'static,
+    ) -> Model {
+        Model {
+            spans_keys: steps.spans_keys(),
+            ..model(Arc::new(OfSequential(steps)))
         }
     }
 
-    /// The model for [`Options`]. Keep its owner until the check has ended: without it, the verdict is unknown.
-    pub fn model(&self) -> Model {
-        self.model
+    /// A model that holds if this check finds nothing. It keeps the pointer, as [`Model::sequential`] does.
+    pub fn inspecting<I: Inspection>(
+        inspection: impl Deref<Target = I> + Send + Sync + RefUnwindSafe + 'static,
+    ) -> Model {
+        Model {
+            spans_keys: true,
+            ..model(Arc::new(OfInspection(inspection)))
+        }
     }
 }
 
-fn model(name: &'static str, custom: Custom<'_>, link: Link) -> Model {
+fn model(owner: Arc<dyn Owner>) -> Model {
     Model {
-        name,
-        spans_keys: match custom {
-            Custom::Sequential(steps) => steps.spans_keys(),
-            Custom::Inspection(_) => true,
-        },
-        custom: Some(link),
+        owner: Some(owner),
         check,
         ..Model::DEFAULT
     }
 }
 
 fn check(history: &History, options: &Options) -> Result<Report, String> {
-    let checked = options.model.with_custom(|custom| match custom {
+    match options
+        .model
+        .custom()
+        .expect("only custom models have this check")
+    {
         Custom::Sequential(steps) => linearizability::check_custom(steps, history, options),
         Custom::Inspection(inspection) => inspect(inspection, history, options),
-    });
-    checked.ok_or("the model's `OwnedModel` was dropped before the check")?
+    }
 }
 
 fn inspect(
@@ -141,7 +107,7 @@ fn inspect(
     let mut violations = inspection.inspect(&mut described, options.budget.time)?;
     // Those that are certain make the better examples.
     violations.order_by(|it| it.is_at_the_end);
-    let mut report = Report::new(options.model.name, Verdict::Valid);
+    let mut report = Report::new(options.model.name(), Verdict::Valid);
     for violation in violations {
         let mut anomalies = report.anomalies.iter_mut();
         if let Some(known) = anomalies.find(|it| it.name == violation.name) {

@@ -90,7 +90,7 @@ pub fn check(history: &History, options: &Options) -> Report {
                 pipeline::choice::noted(pipeline::check(history, &options), is_stated)
             }
             Err(reason) => {
-                let mut report = Report::unknown(options.model.name, reason);
+                let mut report = Report::unknown(options.model.name(), reason);
                 report.figures.ops = history.calls().map_or(0, |calls| calls.len() as u64);
                 report
             }
@@ -162,7 +162,7 @@ pub fn check_with<M: Specification>(model: &M, history: &History, options: &Opti
             &pipeline::WITHOUT_A_MODEL,
             &|history, options| {
                 let report = linearizability::check_objects(model, history, options);
-                report.unwrap_or_else(|reason| Report::unknown(options.model.name, reason))
+                report.unwrap_or_else(|reason| Report::unknown(options.model.name(), reason))
             },
         )
     })
@@ -172,7 +172,7 @@ pub fn check_with<M: Specification>(model: &M, history: &History, options: &Opti
 fn timed(history: &History, options: &Options, check: impl FnOnce() -> Report + Send) -> Report {
     let started = std::time::Instant::now();
     let check =
-        || panics::catch(check).unwrap_or_else(|why| Report::unknown(options.model.name, why));
+        || panics::catch(check).unwrap_or_else(|why| Report::unknown(options.model.name(), why));
     let mut report = match options.threads {
         None => check(),
         // Starting new threads would take longer.

@@ -49,19 +49,19 @@ pub(crate) fn check_keys(
         options,
         key: Value::Null,
         initial: Initial::of_keys(&options.initial, history),
-        report: Report::new(options.model.name, Verdict::Valid),
+        report: Report::new(options.model.name(), Verdict::Valid),
         found: Vec::new(),
         failed_writes: OnceCell::new(),
         unusable: None,
     };
     tally.report.figures.ops = entries.len() as u64;
-    let mut survey = Survey::new(history, options.model);
+    let mut survey = Survey::new(history, &options.model);
     if let Err(exhausted) =
         interrupt::catch(|| check_understood(&mut tally, &mut survey, entries, check))
     {
         return Ok(Report {
             figures: tally.report.figures,
-            ..Report::unknown(options.model.name, exhausted)
+            ..Report::unknown(options.model.name(), exhausted)
         });
     }
     if let Some(reason) = tally.unusable {

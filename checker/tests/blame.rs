@@ -24,7 +24,7 @@ fn every_model_has_a_case() {
     let tested: BTreeSet<&str> = (OBJECTS.iter().map(|it| it.1))
         .chain(TRANSACTIONS.iter().map(|it| it.1))
         .chain(of_calls)
-        .chain([models::etcd::MODEL.name, models::stats::MODEL.name])
+        .chain([models::etcd::MODEL.name(), models::stats::MODEL.name()])
         .collect();
     assert_eq!(tested, models::ALL.iter().map(|it| it.name).collect());
 }
@@ -211,7 +211,7 @@ fn etcd_run(rng: &mut StdRng) -> (Vec<Op>, Vec<Vec<Value>>) {
 #[test]
 fn a_wrong_response_of_etcd_is_blamed() {
     let mut rng = StdRng::seed_from_u64(seed());
-    assert_blames_changed_answers(models::etcd::MODEL.name, || {
+    assert_blames_changed_answers(models::etcd::MODEL.name(), || {
         let (mut ops, wrong) = etcd_run(&mut rng);
         let correct = check(&with_nodes(&ops), &Options::new(models::etcd::MODEL));
         assert_eq!(

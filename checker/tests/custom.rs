@@ -5,9 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use ordeal_checker::custom::{
-    Call, Definition, Input, Inspection, OwnedModel, Sequential, Violation,
-};
+use ordeal_checker::custom::{Call, Definition, Input, Inspection, Sequential, Violation};
 use ordeal_checker::history::{History, Op, Type};
 use ordeal_checker::{Model, Options, Report, Verdict, check};
 use rand::{RngExt, SeedableRng};
@@ -23,7 +21,7 @@ struct Counter {
 impl Counter {
     fn model(steps_max: usize) -> (Model, &'static Counter) {
         let steps = AtomicUsize::new(0);
-        let counter = Box::leak(Box::new(Counter { steps_max, steps }));
+        let counter: &Counter = Box::leak(Box::new(Counter { steps_max, steps }));
         (Model::sequential(counter), counter)
     }
 }
@@ -292,13 +290,13 @@ fn a_history_in_which_every_write_failed_is_no_evidence() {
 }
 
 #[test]
-fn an_owned_model_frees_its_definition_and_then_decides_nothing() {
+fn a_model_keeps_its_definition_until_it_is_dropped() {
     let counter = Arc::new(Counter {
         steps_max: usize::MAX,
         steps: AtomicUsize::new(0),
     });
-    let owned = OwnedModel::sequential(counter.clone());
-    let options = Options::new(owned.model());
+    let definition = Arc::downgrade(&counter);
+    let options = Options::new(Model::sequential(counter));
     let verdicts = || {
         [2, 3].map(|read| {
             let calls = [("add", 2), ("read", read)].into_iter();
@@ -308,9 +306,8 @@ fn an_owned_model_frees_its_definition_and_then_decides_nothing() {
         })
     };
     assert_eq!(verdicts(), [Verdict::Valid, Verdict::Invalid]);
-    drop(owned);
-    assert_eq!(Arc::strong_count(&counter), 1);
-    assert_eq!(verdicts(), [Verdict::Unknown; 2]);
+    drop(options);
+    assert_eq!(definition.strong_count(), 0);
 }
 
 /// A register that panics when it is asked to store 13.

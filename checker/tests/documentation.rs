@@ -10,7 +10,7 @@ const END: &str = "<!-- /models -->";
 fn table() -> String {
     let rows = ALL
         .iter()
-        .map(|model| format!("| `{}` | {} |\n", model.name, model.summary));
+        .map(|model| format!("| `{}` | {} |\n", model.name(), model.summary));
     format!("| model | |\n| --- | --- |\n{}", rows.collect::<String>())
 }
 

@@ -55,7 +55,7 @@ fn a_history_of_another_model_is_unknown() {
                 continue;
             }
             let report = check(&foreign, &Options::new(*model));
-            if report.model != model.name {
+            if report.model != model.name() {
                 assert_eq!(other.name, "etcd", "only its format implies a model");
                 continue;
             }
@@ -101,13 +101,13 @@ fn a_verdict_never_rests_on_an_operation_that_is_not_understood() {
         let history: History = ops.iter().flatten().cloned().collect();
         let report = check(&history, &Options::new(model));
         let is_decided = report.verdict != Verdict::Unknown;
-        if is_decided && !is_whole && report.model == model.name {
+        if is_decided && !is_whole && report.model == model.name() {
             assert_eq!(report.verdict, Verdict::Invalid, "{model}: {ops:#?}");
             // The violation occurs before the first operation whose effect is unknown.
             // What a failed transaction polled counts.
             let counts = |ops: &&[Op; 2]| {
                 matters(ops)
-                    || (model.name == "kafka"
+                    || (model.name() == "kafka"
                         && model
                             .operation(&ops[0].f)
                             .is_some_and(|it| it.argument.accepts(&ops[0].value)))

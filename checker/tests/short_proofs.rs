@@ -71,7 +71,7 @@ fn one_wrong_answer_has_a_short_proof() {
     let seeds = seeds(6);
     for &model in models::ALL
         .iter()
-        .filter(|model| !EXEMPT.contains(&model.name))
+        .filter(|model| !EXEMPT.contains(&model.name()))
     {
         // A wrong answer can be one that a correct service might have given too.
         let plans = seeds

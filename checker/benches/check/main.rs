@@ -125,7 +125,7 @@ impl Row<'_> {
 
     fn recipe(&self) -> Recipe {
         Recipe {
-            object: match self.options().model.name {
+            object: match self.options().model.name() {
                 "kv" => Object::Kv,
                 "queue" => Object::Queue,
                 "stack" => Object::Stack,

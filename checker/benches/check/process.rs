@@ -67,7 +67,7 @@ impl Check {
         let budget = self.budget.as_secs_f64().to_string();
         let mut command = vec![program];
         command
-            .extend(["--check", self.model.name, self.level.name(), &budget].map(OsString::from));
+            .extend(["--check", self.model.name(), self.level.name(), &budget].map(OsString::from));
         command.extend(paths.iter().map(OsString::from));
         command
     }

@@ -119,7 +119,7 @@ pub fn check_mapped(
     let mut mapping = mapping.clone();
     mapping.rename_functions(source.renames);
     crate::panics::catch(|| read_and_check(source, &mapping, tasks)).unwrap_or_else(|why| {
-        let unknown = |task: &Task| Report::unknown(task.options.model.name, &why);
+        let unknown = |task: &Task| Report::unknown(task.options.model.name(), &why);
         Ok(tasks.iter().map(unknown).collect())
     })
 }
@@ -213,7 +213,7 @@ fn read_and_check(
     let mut reports = Vec::new();
     for ((buckets, router), task) in all.into_iter().zip(&routers).zip(tasks) {
         let check = |options| check_buckets(buckets, router, options, deadline, &dropped);
-        let name = task.options.model.name;
+        let name = task.options.model.name();
         let mut report = match choice.as_ref().filter(|_| task.options.model == AUTOMATIC) {
             None => check(task.options.clone())?,
             Some(Ok(model)) if model.spans_keys => {
@@ -222,7 +222,9 @@ fn read_and_check(
                 );
                 Report::unknown(name, reason)
             }
-            Some(Ok(model)) => choice::noted(check(task.options.with_model(*model))?, is_stated),
+            Some(Ok(model)) => {
+                choice::noted(check(task.options.with_model(model.clone()))?, is_stated)
+            }
             Some(Err(reason)) => Report::unknown(name, reason),
         };
         report.notes.extend_from_slice(&notes);
@@ -240,18 +242,19 @@ fn check_buckets(
     dropped: &Dropped,
 ) -> Result<Report, ReadError> {
     const OPS_PER_BUDGET: usize = 10_000_000;
-    let Options { model, budget, .. } = options;
+    let model = options.model.clone();
+    let budget = options.budget;
     if let Some(problem) = router.problem() {
         let reason = format!(
             "the history is too large for the memory budget, and cannot be split by key: {problem}"
         );
-        return Ok(Report::unknown(model.name, reason));
+        return Ok(Report::unknown(model.name(), reason));
     }
     let time = budget
         .time
         .saturating_mul(1 + (buckets.ops() / OPS_PER_BUDGET) as u32);
     let deadline = deadline.or(Instant::now().checked_add(time));
-    let mut total = Report::new(model.name, Verdict::Valid);
+    let mut total = Report::new(model.name(), Verdict::Valid);
     let mut task = Task {
         options,
         processes: None,
@@ -278,7 +281,7 @@ fn check_buckets(
                 doubtful_field = doubtful_field.filter(|_| !has_key_and_answer(&model, &history));
                 report
             }
-            Err(reason) => Report::unknown(model.name, reason),
+            Err(reason) => Report::unknown(model.name(), reason),
         };
         // One explanation is enough.
         task.options.explain &= report.verdict != Verdict::Invalid;

@@ -35,7 +35,7 @@ impl Context<'_> {
             }
             DecodeError::Exhausted(exhausted) => {
                 let reason = format!("{exhausted} while the operations were decoded");
-                Ok(Report::unknown(options.model.name, reason))
+                Ok(Report::unknown(options.model.name(), reason))
             }
         })
     }

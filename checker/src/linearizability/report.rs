@@ -28,7 +28,7 @@ pub(crate) fn build(
     let key = |number: usize| context.history.values().value(keys[number]);
     let verdicts = decisions.iter().map(Decision::verdict);
     let verdict = verdicts.fold(Verdict::Valid, Verdict::and);
-    let mut report = Report::new(context.options.model.name, verdict);
+    let mut report = Report::new(context.options.model.name(), verdict);
     let explained = context
         .options
         .explain

@@ -6,8 +6,8 @@
 pub(crate) mod answers;
 pub(crate) mod confirmation;
 pub(crate) mod custom;
+pub(crate) mod definition;
 pub(crate) mod initial;
-pub(crate) mod link;
 pub(crate) mod operation;
 pub(crate) mod options;
 pub(crate) mod predicate;
@@ -16,6 +16,7 @@ pub(crate) mod survey;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::mem::discriminant;
+use std::sync::Arc;
 
 use serde::{Serialize, Serializer};
 use serde_json::Value;
@@ -23,6 +24,7 @@ use serde_json::Value;
 use crate::history::History;
 use crate::report::{Anomaly, Report, Verdict};
 pub use answers::Answers;
+use definition::{Custom, Owner};
 pub use operation::{Format, Operation};
 use options::Options;
 
@@ -41,11 +43,11 @@ use options::Options;
 /// ```
 // The flags are independent.
 #[allow(clippy::struct_excessive_bools)]
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 #[non_exhaustive]
 pub struct Model {
-    /// The name, as it is used on the command line, in playbooks and in reports.
-    pub name: &'static str,
+    /// Empty for a custom model, whose definition has the name.
+    pub(crate) name: &'static str,
     /// A one-line description.
     pub summary: &'static str,
     /// The operations that it understands. None are listed when it understands every operation.
@@ -75,7 +77,7 @@ pub struct Model {
     /// The name of the expected level, if [`Options::set_level`] was used.
     pub(crate) level_name: Option<&'static str>,
     /// Set if it was defined at run time.
-    pub(crate) custom: Option<link::Link>,
+    pub(crate) owner: Option<Arc<dyn Owner>>,
     pub(crate) check: Check,
 }
 
@@ -187,9 +189,15 @@ impl Model {
         initial_hint: InitialHint::Plain,
         answers: None,
         level_name: None,
-        custom: None,
+        owner: None,
         check: |_, _| Err("this model has no check".to_owned()),
     };
+
+    /// The name, as it is used on the command line, in playbooks and in reports.
+    pub fn name(&self) -> &str {
+        self.custom()
+            .map_or(self.name, |custom| custom.definition().name())
+    }
 
     /// The same model for a history whose writes answer with more than an acknowledgement.
     ///
@@ -204,11 +212,9 @@ impl Model {
     /// let swaps = Options::new(register::MODEL.with_answers(Answers::OldValue));
     /// ```
     #[must_use]
-    pub const fn with_answers(self, answers: Answers) -> Self {
-        Model {
-            answers: Some(answers),
-            ..self
-        }
+    pub const fn with_answers(mut self, answers: Answers) -> Self {
+        self.answers = Some(answers);
+        self
     }
 
     /// True if the answers to this model's writes can have this meaning.
@@ -242,9 +248,9 @@ impl Model {
         }
     }
 
-    /// Uses the definition of a custom model. Returns `None` if there is none, or if it was dropped.
-    pub(crate) fn with_custom<T>(&self, work: impl FnOnce(link::Custom<'_>) -> T) -> Option<T> {
-        self.custom?.with(work)
+    /// The definition of a custom model.
+    pub(crate) fn custom(&self) -> Option<Custom<'_>> {
+        self.owner.as_deref().map(Owner::custom)
     }
 
     /// The format of the initial value, if the model takes one.
@@ -314,19 +320,19 @@ impl Model {
 
 impl fmt::Debug for Model {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Model({})", self.name)
+        write!(f, "Model({})", self.name())
     }
 }
 
 impl fmt::Display for Model {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name)
+        f.write_str(self.name())
     }
 }
 
 impl PartialEq for Model {
     fn eq(&self, other: &Self) -> bool {
-        self.name == other.name
+        self.name() == other.name()
     }
 }
 
@@ -334,12 +340,12 @@ impl Eq for Model {}
 
 impl Hash for Model {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        self.name.hash(state);
+        self.name().hash(state);
     }
 }
 
 impl Serialize for Model {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(self.name)
+        serializer.serialize_str(self.name())
     }
 }

@@ -16,7 +16,7 @@ use crate::report::{NotUnderstood, Report};
 /// Counts the operations that a model understands, and lists the others.
 pub(crate) struct Survey<'a> {
     history: &'a History,
-    model: Model,
+    model: &'a Model,
     understood: u64,
     /// The number of other operations that did not fail.
     relevant: u64,
@@ -40,7 +40,7 @@ impl<'a> Survey<'a> {
     ///
     /// # Errors
     /// If the history is malformed.
-    pub(crate) fn of(history: &'a History, model: Model) -> Result<Self, String> {
+    pub(crate) fn of(history: &'a History, model: &'a Model) -> Result<Self, String> {
         let mut survey = Self::new(history, model);
         for entry in entries(history)? {
             survey.understands(&entry);
@@ -49,7 +49,7 @@ impl<'a> Survey<'a> {
     }
 
     /// True if the model understands every operation.
-    pub(crate) fn is_complete(history: &History, model: Model) -> bool {
+    pub(crate) fn is_complete(history: &History, model: &Model) -> bool {
         let survey = Survey::new(history, model);
         match entries(history) {
             Ok(entries) => entries.iter().all(|entry| survey.flaw(entry).is_none()),
@@ -60,7 +60,7 @@ impl<'a> Survey<'a> {
         }
     }
 
-    pub(crate) fn new(history: &'a History, model: Model) -> Self {
+    pub(crate) fn new(history: &'a History, model: &'a Model) -> Self {
         Survey {
             history,
             model,
@@ -178,7 +178,7 @@ impl<'a> Survey<'a> {
 /// The first has the keys without such operations. The second ends each key before the first one is
 /// invoked; if only its answer is not understood, its outcome is taken as unknown instead.
 pub(crate) fn independent_parts(history: &History, options: &Options) -> Option<[History; 2]> {
-    let (entries, survey) = (entries(history).ok()?, Survey::new(history, options.model));
+    let (entries, survey) = (entries(history).ok()?, Survey::new(history, &options.model));
     let level = options.transactions.level;
     let ignores_real_time = history.is_without_real_time()
         || (options.model.has_levels() && level == level.without_real_time());

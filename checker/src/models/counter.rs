@@ -18,7 +18,7 @@ pub const MODEL: Model = Model {
     check: |history, options| {
         let initial = options.initial.as_i64().unwrap_or(0);
         let report = linearizability::check_with_fast_path(&Counter { initial }, history, options)?;
-        Ok(Survey::of(history, MODEL)?.apply(report))
+        Ok(Survey::of(history, &MODEL)?.apply(report))
     },
     ..Model::DEFAULT
 };

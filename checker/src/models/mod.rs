@@ -147,9 +147,9 @@ impl Options {
         ];
         if let Some([linearizable, regular, weaker]) = forms.iter().find(|it| it[0] == self.model) {
             *self = self.with_model(match level.to_check() {
-                _ if level == NamedLevel::REGULAR => *regular,
-                Level::StrictSerializable => *linearizable,
-                _ => *weaker,
+                _ if level == NamedLevel::REGULAR => regular.clone(),
+                Level::StrictSerializable => linearizable.clone(),
+                _ => weaker.clone(),
             });
         }
     }
@@ -170,12 +170,12 @@ impl FromStr for Model {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Self, String> {
-        match ALL.iter().find(|model| model.name == name) {
-            Some(model) => Ok(*model),
+        match ALL.iter().find(|model| model.name() == name) {
+            Some(model) => Ok(model.clone()),
             // Knossos' name.
             None if name == "cas-register" => Ok(register::MODEL),
             None => {
-                let names: Vec<&str> = ALL.iter().map(|model| model.name).collect();
+                let names: Vec<&str> = ALL.iter().map(|model| model.name()).collect();
                 let names = names.join(", ");
                 Err(format!("unknown model {name:?}: must be one of {names}"))
             }

@@ -55,7 +55,7 @@ fn check(history: &History, options: &Options) -> Result<Report, String> {
     if report.verdict == Verdict::Unknown && started.elapsed() >= options.budget.time {
         return Ok(report);
     }
-    Ok(Survey::of(history, MODEL)?.apply(report))
+    Ok(Survey::of(history, &MODEL)?.apply(report))
 }
 
 /// Linearizability of all registers together is strict serializability. If each read names the write that it has
@@ -78,7 +78,7 @@ fn as_transactions(history: &History, options: &Options) -> Option<Report> {
     match report.verdict {
         Verdict::Valid => Some(Report {
             figures: report.figures,
-            ..Report::new(MODEL.name, Verdict::Valid)
+            ..Report::new(MODEL.name(), Verdict::Valid)
         }),
         Verdict::Invalid => {
             let note = "multi-register is the same as rw-register at the level strict-serializable, which has found this";

@@ -245,7 +245,7 @@ fn check_declared(
         Err(call) => {
             let call = describe(history, call);
             let reason = format!("the model {model} cannot take the answer to {call} as {meaning}");
-            Report::unknown(model.name, reason)
+            Report::unknown(model.name(), reason)
         }
     }
 }

@@ -47,7 +47,7 @@ pub(crate) fn choose(
         let model = models.into_iter().find(|it| understands(it, history));
         let reason =
             "an isolation level needs transactions that list-append or rw-register understands";
-        return model.copied().ok_or_else(|| reason.to_owned());
+        return model.cloned().ok_or_else(|| reason.to_owned());
     }
     let mut is_used = vec![false; spellings.len()];
     for (row, &process) in history.process_column().iter().enumerate() {
@@ -65,11 +65,11 @@ pub(crate) fn choose(
     let is_candidate = |model: &&Model| {
         // A history that removes elements is one of the linearizable `set`.
         let yields = **model == set_full::MODEL && names.contains(&"remove");
-        !(model.operations.is_empty() || VARIANTS.contains(&model.name) || yields)
+        !(model.operations.is_empty() || VARIANTS.contains(&model.name()) || yields)
             && understands(model, history)
     };
     match ALL.iter().filter(is_candidate).collect::<Vec<_>>()[..] {
-        [only] => Ok(*only),
+        [only] => Ok(only.clone()),
         // The other operations are reported as not understood.
         [] if writes_registers && known(&kv::MODEL) > known(&register::MODEL) => Ok(kv::MODEL),
         [] if writes_registers && !is_of_transactions(history) => Ok(register::MODEL),
@@ -80,9 +80,9 @@ pub(crate) fn choose(
                     "`ordeal help check` lists the operations of each model".to_owned()
                 }
                 (model, lacking) if lacking.is_empty() => {
-                    format!("{} has these names, but with other values", model.name)
+                    format!("{} has these names, but with other values", model.name())
                 }
-                (model, lacking) => format!("{} has all but {}", model.name, lacking.join(", ")),
+                (model, lacking) => format!("{} has all but {}", model.name(), lacking.join(", ")),
             };
             Err(format!(
                 "no model understands all operations ({}): {advice}; choose one with --model, and \
@@ -102,7 +102,7 @@ pub(crate) fn choose(
 
 /// Adds a note on the choice, unless the model is the usual one or a mapping has named it.
 pub(crate) fn noted(mut report: Report, is_stated: bool) -> Report {
-    if report.model != register::MODEL.name && !is_stated {
+    if report.model != register::MODEL.name() && !is_stated {
         let name = &report.model;
         let why = if report.not_understood.is_empty() {
             "the only one that understands the history"
@@ -120,7 +120,7 @@ fn understands(model: &Model, history: &History) -> bool {
         return false;
     }
     let (history, _) = conventions::apply(model, history);
-    Survey::is_complete(&history, *model)
+    Survey::is_complete(&history, model)
 }
 
 /// True if the first answer that is not null is a list or an object.

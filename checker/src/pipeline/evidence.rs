@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::history::{Extent, History, Process, Type};
 use crate::model::confirmation::is_data;
 use crate::model::custom::Call;
-use crate::model::link::Custom;
+use crate::model::definition::Custom;
 use crate::model::{Model, Operation};
 use crate::report::{Report, Verdict};
 
@@ -58,8 +58,8 @@ pub(super) fn require(model: &Model, history: &History, initial: &Value, report:
 impl Evidence {
     /// Looks at a history until there is enough evidence.
     pub(crate) fn add(&mut self, model: &Model, history: &History, initial: &Value) {
-        if let Some(()) = model.with_custom(|it| self.add_custom(it, history)) {
-            return;
+        if let Some(custom) = model.custom() {
+            return self.add_custom(custom, history);
         }
         let operations = model.operations_of(history);
         let has_reads = model.operations.iter().any(Operation::is_read);
@@ -139,7 +139,7 @@ impl Evidence {
             format!("no operation succeeded ({})", all.outcomes())
         } else if writes.invoked > 0 && writes.ok == 0 && writes.failed == writes.invoked {
             format!("nothing was written ({})", writes.outcomes())
-        } else if self.has_read || (model.custom.is_some() && reads.invoked == 0) {
+        } else if self.has_read || (model.custom().is_some() && reads.invoked == 0) {
             // A user's model may need no reads, like a lock.
             return;
         } else if reads.invoked == 0 {

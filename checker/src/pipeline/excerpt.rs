@@ -23,7 +23,7 @@ const STATELESS: [&str; 4] = ["bank", "unique-ids", "monotonic", "long-fork"];
 
 /// For another model: the beginnings of the names of the anomalies that an excerpt can prove.
 fn provable(model: &Model) -> Option<&'static str> {
-    Some(match model.name {
+    Some(match model.name() {
         "fenced-lock" => "held-twice token- fence-broken",
         "set-full" => "duplicated",
         "log" | "log-strict" => "inconsistent-offset duplicate order poll-order",
@@ -47,11 +47,11 @@ pub(super) fn check(
             "the history is an excerpt, or else malformed ({problem}), and the model {model} needs \
              to know what happened before it: check the whole recording"
         );
-        let mut report = Report::unknown(model.name, reason);
+        let mut report = Report::unknown(model.name(), reason);
         report.figures.ops = whole.calls().map_or(0, |it| it.len() as u64);
         Some(report)
     };
-    if provable(model).is_none() && !STATELESS.contains(&model.name) {
+    if provable(model).is_none() && !STATELESS.contains(&model.name()) {
         return unknown();
     }
     let mut report = check(&whole);

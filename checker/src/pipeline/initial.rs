@@ -23,12 +23,12 @@ const OPS_MAX: usize = 100_000;
 /// True if some key has this value at first.
 pub(super) fn is_initial(value: &Value, options: &Options) -> bool {
     initial_values(&options.initial).any(|it| it == value)
-        || (*value == "" && options.model.name == "kv")
+        || (*value == "" && options.model.name() == "kv")
 }
 
 /// Suggests an initial value if the first reads return one that nobody wrote.
 pub(super) fn suggest(history: &History, options: &Options, mut report: Report) -> Report {
-    let model = options.model;
+    let model = &options.model;
     let is_cheap = model.initial_hint == InitialHint::Eager && history.len() <= OPS_MAX;
     if report.verdict != Verdict::Invalid
         || model.initial_format().is_none()

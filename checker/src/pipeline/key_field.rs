@@ -24,8 +24,8 @@ const ENOUGH: usize = 8;
 
 /// Checks a history again with unknown fields as parts of its keys.
 pub(super) fn settle(history: &History, options: &Options, report: Report) -> Report {
-    let (model, is_free_form) = (options.model, history.origin().is_free_form);
-    let spans_registers = is_free_form && is_of_registers(model.name) && model.spans_keys;
+    let (model, is_free_form) = (&options.model, history.origin().is_free_form);
+    let spans_registers = is_free_form && is_of_registers(model.name()) && model.spans_keys;
     let has_fields = history.ignored_fields().next().is_some();
     if !(is_decided(&report) && has_fields && (options.by_key || spans_registers)) {
         return report;
@@ -33,7 +33,7 @@ pub(super) fn settle(history: &History, options: &Options, report: Report) -> Re
     let (options, started) = (&options.without_proof(), Instant::now());
     let check = |keyed: &History, _| {
         let report = (model.check)(keyed, &options.remaining_since(started));
-        report.unwrap_or_else(|reason| Report::unknown(model.name, reason))
+        report.unwrap_or_else(|reason| Report::unknown(model.name(), reason))
     };
     let is_invalid = report.verdict == Verdict::Invalid;
     let is_suspect = |field: &&str| may_be_key(history, options, field, is_invalid);
@@ -43,7 +43,7 @@ pub(super) fn settle(history: &History, options: &Options, report: Report) -> Re
         let columns = fields.iter().map(|it| history.ignored_column(it));
         Reading::new(reason(history, &fields), keyed(history, columns))
     });
-    let may_be_word = joins && !has_keys(history) && reads_values(model.name, history);
+    let may_be_word = joins && !has_keys(history) && reads_values(model.name(), history);
     let words = may_be_word.then(|| words(history, &options.initial));
     let note = suspects.first().filter(|_| joins).map(|field| {
         format!("the history is also invalid if the field {field:?} is a part of the key, but this proof assumes that it is not")
@@ -64,7 +64,7 @@ fn has_keys(history: &History) -> bool {
 /// True if the verdict must also hold with an unknown field as a part of the key.
 fn may_be_key(history: &History, options: &Options, field: &str, is_invalid: bool) -> bool {
     let (has_keys, is_named) = (has_keys(history), is_named_like_a_key(field));
-    let reads_values = reads_values(options.model.name, history);
+    let reads_values = reads_values(options.model.name(), history);
     if !history.origin().is_free_form && history.has_only_flags(field) {
         return false;
     }

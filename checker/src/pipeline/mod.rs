@@ -40,7 +40,7 @@ use serde_json::Value;
 
 use crate::blame;
 use crate::history::{Extent, History};
-use crate::model::link::Custom;
+use crate::model::definition::Custom;
 use crate::model::options::Options;
 use crate::model::survey::{self, Survey};
 use crate::model::{Model, Operation};
@@ -63,7 +63,7 @@ const DETECTORS: [Detector; 11] = [
 ];
 
 pub(crate) fn check(history: &History, options: &Options) -> Report {
-    let history = spelling::apply(&[options.model], history);
+    let history = spelling::apply(std::slice::from_ref(&options.model), history);
     let mut report = ambiguity::check(&history, options, &DETECTORS, &check_reading);
     initial::add_note(&mut report);
     report
@@ -74,13 +74,13 @@ pub(crate) const WITHOUT_A_MODEL: [Detector; 2] = [recording::unchecked, questio
 
 /// Checks one reading of a history.
 fn check_reading(history: &History, options: &Options) -> Report {
-    let model = options.model;
-    let mut report = match model.custom {
+    let model = &options.model;
+    let mut report = match model.custom() {
         Some(_) => check_custom(history, options),
         None => check_built_in(history, options),
     };
     // A user's check words its own findings.
-    if model.with_custom(|it| matches!(it, Custom::Inspection(_))) != Some(true) {
+    if !matches!(model.custom(), Some(Custom::Inspection(_))) {
         blame::add(&mut report);
     }
     report
@@ -89,23 +89,26 @@ fn check_reading(history: &History, options: &Options) -> Report {
 fn check_built_in(history: &History, options: &Options) -> Report {
     let is_implied = |other: &&Model| history.has_function(|f| other.understands(f));
     let implied = options.model.defers_to.filter(is_implied);
-    let model = implied.map_or(options.model, |it| options.with_model(*it).model);
+    let model = implied.map_or_else(
+        || options.model.clone(),
+        |it| options.with_model(it.clone()).model,
+    );
     if let Err(reason) = model.accepts_initial(&options.initial) {
-        return Report::unknown(model.name, reason);
+        return Report::unknown(model.name(), reason);
     }
     let mut answering = history.origin().stated.answers.keys();
     if let Some(f) = answering.find(|f| model.operation(f).is_none()) {
         let reason = format!(
             "the mapping has `answers` for {f:?}, which is no operation of the model {model}: use the model's name for it"
         );
-        return Report::unknown(model.name, reason);
+        return Report::unknown(model.name(), reason);
     }
     let started = Instant::now();
     let check_paired = |history: &History| {
         let (history, unknown_argument) = conventions::apply(&model, history);
         let check = |history: &History, explain: bool| {
             let options = Options {
-                model,
+                model: model.clone(),
                 by_key: options.by_key && !model.spans_keys,
                 explain: options.explain && explain,
                 ..options.remaining_since(started)
@@ -124,12 +127,12 @@ fn check_built_in(history: &History, options: &Options) -> Report {
 /// Checks a history against a custom model. Most steps do not apply, because only the model knows
 /// what its operations mean.
 fn check_custom(history: &History, options: &Options) -> Report {
-    let model = options.model;
+    let model = &options.model;
     let (history, _) = conventions::apply(&model, history);
     let mut options = options.clone();
     options.by_key &= !model.spans_keys;
     let report = check_model(&history, &options);
-    let mut report = report.unwrap_or_else(|reason| Report::unknown(model.name, reason));
+    let mut report = report.unwrap_or_else(|reason| Report::unknown(model.name(), reason));
     evidence::require(&model, &history, &Value::Null, &mut report);
     if history.origin().is_free_form {
         report = key_field::settle(&history, &options, report);
@@ -140,7 +143,7 @@ fn check_custom(history: &History, options: &Options) -> Report {
 /// Checks a history whose blanks are filled in. `unknown_argument` is the row of the first operation
 /// that may have written anything.
 fn check_completed(history: &History, unknown_argument: Option<u32>, options: &Options) -> Report {
-    let (model, started) = (options.model, Instant::now());
+    let (model, started) = (&options.model, Instant::now());
     let options = || options.remaining_since(started);
     let mut report = check_strictly(history, &options());
     if report.details.mapping_lines.first() == Some(&misread::numbers_as_text())
@@ -190,10 +193,10 @@ fn check_completed(history: &History, unknown_argument: Option<u32>, options: &O
 
 /// Checks a history. The verdict is unknown if any of it is not understood.
 fn check_strictly(history: &History, options: &Options) -> Report {
-    let model = options.model;
+    let model = &options.model;
     let report = check_model(history, options);
     let is_checked = report.is_ok();
-    let mut report = report.unwrap_or_else(|reason| Report::unknown(model.name, reason));
+    let mut report = report.unwrap_or_else(|reason| Report::unknown(model.name(), reason));
     let may_be_foreign = !is_checked || may_not_understand(&model, history);
     if may_be_foreign
         && report.not_understood.is_empty()
@@ -228,10 +231,10 @@ fn check_model(history: &History, options: &Options) -> Result<Report, String> {
         return (options.model.check)(history, options);
     }
     let mut options = options.clone();
-    let (model, why) = (options.model, history.why_without_real_time());
+    let (model, why) = (&options.model, history.why_without_real_time());
     if model.needs_real_time && !model.has_levels() {
         let reason = format!("this model needs to know which operations overlapped, and {why}");
-        return Ok(Report::unknown(model.name, reason));
+        return Ok(Report::unknown(model.name(), reason));
     }
     let level = options.transactions.level;
     options.transactions.level = level.without_real_time();

@@ -37,7 +37,7 @@ use hashbrown::HashMap;
 
 use super::ambiguity::{Ambiguity, Case, Objection, Reading, Reason};
 use crate::history::{Call, History, Outcome};
-use crate::model::link::Custom;
+use crate::model::definition::Custom;
 use crate::model::options::Options;
 use crate::report::Verdict;
 use crate::sort::Sort;
@@ -139,8 +139,7 @@ fn matters(history: &History, options: &Options, call: Call) -> bool {
     let row = call.complete as usize;
     let is_informative = |error: String| {
         let of_custom = |it: Custom| it.definition().is_informative(&error);
-        matches!(&*error, "mismatch" | "empty")
-            || options.model.with_custom(of_custom) == Some(true)
+        matches!(&*error, "mismatch" | "empty") || options.model.custom().is_some_and(of_custom)
     };
     call.outcome(history) != Outcome::Fail
         || options.failed_cas_differs

@@ -117,7 +117,7 @@ fn strictest<'a>(history: &'a History, model: &'a Model) -> Option<Ambiguity<'a>
 }
 
 fn most_lenient<'a>(case: &Case<'a, '_>) -> Option<Ambiguity<'a>> {
-    let (history, options, model) = (case.history, case.options, case.options.model);
+    let (history, options, model) = (case.history, case.options, &case.options.model);
     let is_unclear = |f: &str| {
         !case.report.not_understood.is_empty()
             && (!model.understands(f) || Kind::of(f) == Kind::Delete)
@@ -201,7 +201,7 @@ fn strict(
             continue;
         }
         // A user's model may take a flag for the answer.
-        let is_flag = model.custom.is_some() && it.value == "false";
+        let is_flag = model.custom().is_some() && it.value == "false";
         let (type_, answer) = match refusal.or(is_flag.then_some(&Value::Bool(false))) {
             _ if succeeded(it) => (Type::Ok, None),
             refusal @ Some(_) if outcomes.intersects(Outcomes::REFUSED) => (Type::Ok, refusal),

@@ -11,7 +11,7 @@ use super::misread::has_key_and_answer;
 use crate::history::ambiguity::{ADVICE, field_lines};
 use crate::history::{Extent, History, Subject, Type, order};
 use crate::model::custom::Call;
-use crate::model::link::Custom;
+use crate::model::definition::Custom;
 use crate::model::options::{Level, Options};
 use crate::models::lock;
 use crate::report::Verdict;
@@ -146,7 +146,7 @@ fn may_rest_on_order(case: &Case) -> bool {
 
 /// True if new processes may be a violation of their own, as they can for a user's model.
 fn needs_its_processes(case: &Case) -> bool {
-    case.options.model.custom.is_some() && depends_on_clients(case)
+    case.options.model.custom().is_some() && depends_on_clients(case)
 }
 
 /// For a lock, the history with the process as the argument of each operation that names no owner.
@@ -187,7 +187,7 @@ fn two_clocks(history: &History) -> String {
 }
 
 fn depends_on_clients(case: &Case) -> bool {
-    let (history, model) = (case.history, case.options.model);
+    let (history, model) = (case.history, &case.options.model);
     let level = case.options.transactions.level;
     if !is_decided(case.report) {
         return false;
@@ -196,10 +196,10 @@ fn depends_on_clients(case: &Case) -> bool {
         return case.report.verdict == Verdict::Valid
             && level.implies(Level::Causal)
             && level == level.without_real_time();
-    } else if model == lock::MODEL {
+    } else if *model == lock::MODEL {
         return without_argument(history).next().is_some();
     }
-    let of_custom = model.with_custom(|custom| {
+    let of_custom = model.custom().map(|custom| {
         let Custom::Sequential(steps) = custom else {
             return true;
         };

@@ -19,7 +19,7 @@ const READS_MIN: usize = 8;
 
 /// The unknown fields that may have the arguments or the answers.
 pub(super) fn fields<'a>(case: &Case<'a, '_>) -> Option<Ambiguity<'a>> {
-    let (history, model, report) = (case.history, case.options.model, case.report);
+    let (history, model, report) = (case.history, &case.options.model, case.report);
     // Values in an unknown field also look like outcomes or keys, and this is the better explanation.
     let is_open = !report.details.questions.is_empty() || !report.details.possible_keys.is_empty();
     let can_check = is_decided(report);
@@ -74,7 +74,7 @@ fn reading<'a>(
     let answers = || history.reads().map(cell).filter(is_set);
     let has_values = 2 * answers().filter(|it| written.contains(it)).count() >= answers().count();
     if !has_answers {
-        let may_be_derived = acknowledgement.is_none() || !is_of_registers(model.name);
+        let may_be_derived = acknowledgement.is_none() || !is_of_registers(model.name());
         let varies = column.iter().any(|it| *it != column[0]);
         let is_suspect = history.writes().any(is_blank)
             || (varies && has_values)

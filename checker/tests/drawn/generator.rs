@@ -29,8 +29,8 @@ pub(super) fn templates(model: Model, with_rare: bool) -> Vec<&'static str> {
         .lines()
         .filter_map(|it| it.split_once(" | "));
     let (_, all) = lines
-        .find(|it| it.0.split(' ').any(|name| name == model.name))
-        .expect(model.name);
+        .find(|it| it.0.split(' ').any(|name| name == model.name()))
+        .expect(model.name());
     all.split(" + ")
         .take(1 + usize::from(with_rare))
         .flat_map(|it| it.split("; "))
@@ -196,7 +196,7 @@ pub(super) fn draw(model: Model, rng: &mut ChaCha8Rng) -> Vec<Call> {
     let care = *[0.0, 0.7, 1.0].choose(rng).unwrap();
     let mut store = (1, [].into());
     for at in 0..calls.len() {
-        if model.name == "etcd" && rng.random_bool(care) {
+        if model.name() == "etcd" && rng.random_bool(care) {
             ask_etcd(&mut calls[at], &mut store, rng);
             continue;
         }

@@ -83,9 +83,10 @@ fn reference(model: Model, level: &str, calls: &[Call]) -> Option<bool> {
         let verdict = is_known.then(|| definition(calls).verdict())?;
         return (verdict != Verdict::Unknown).then_some(verdict == Verdict::Valid);
     }
-    orders::MODELS.split(' ').find(|it| *it == model.name)?;
+    orders::MODELS.split(' ').find(|it| *it == model.name())?;
     let possible: Vec<&Call> = calls.iter().filter(|it| it.may_have_happened()).collect();
-    let has_order = |precedes| orders::has_order(model.name, &possible, &BTreeMap::new(), precedes);
+    let has_order =
+        |precedes| orders::has_order(model.name(), &possible, &BTreeMap::new(), precedes);
     let is_of_registers = !model.has_levels() && calls.iter().all(|it| !it.f.ends_with("append"));
     let in_real_time = || has_order(|a, b| a.ended() < b.invoked);
     match level {
@@ -133,7 +134,7 @@ fn no_model_gives_a_wrong_verdict_at_any_level() {
         for (level, options) in &levels {
             let report = check(&recorded, options);
             let found = verdict(&report).map_err(|why| format!("{level}: {why}"))?;
-            counts.entry((model.name, level)).or_default()[found as usize] += 1;
+            counts.entry((model.name(), level)).or_default()[found as usize] += 1;
             if found != Verdict::Unknown
                 && reference(model, level, calls) == Some(found == Verdict::Invalid)
             {
@@ -196,7 +197,7 @@ fn a_history_keeps_its_verdict_however_it_is_written() {
             let mut grants = calls.iter().filter(|grant| grant.f == "acquire");
             grants.any(|grant| grant.answer == it.argument && it.invoked < grant.ended())
         };
-        if tick > 1 && model.name == "fenced-lock" && calls.iter().any(is_early) {
+        if tick > 1 && model.name() == "fenced-lock" && calls.iter().any(is_early) {
             return Ok(());
         }
         let writing = writings::write(calls, tick, rng);
@@ -266,8 +267,8 @@ fn the_reason_nearly_always_names_the_answer_that_ends_the_shortest_invalid_pref
     for_all(|model, calls, _| {
         // The reference cannot give a token to an acquisition that is still open.
         if model.has_levels()
-            || model.name == "lease"
-            || !orders::MODELS.split(' ').any(|it| it == model.name)
+            || model.name() == "lease"
+            || !orders::MODELS.split(' ').any(|it| it == model.name())
             || !calls[0].key.is_null()
         {
             return Ok(());

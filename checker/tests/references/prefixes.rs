@@ -42,7 +42,7 @@ fn final_findings_remain() {
                 if found.any(|it| it.name == finding.name) {
                     let mut found = whole.anomalies.iter();
                     // If its enqueue fails later, an item that came out twice was never put in.
-                    let is_item = model.name == "total-queue" && finding.name == "duplicated";
+                    let is_item = model.name() == "total-queue" && finding.name == "duplicated";
                     let remains = found
                         .any(|it| it.name == finding.name || is_item && it.name == "unexpected");
                     assert!(remains, "{} is missing: {}", finding.name, context());

@@ -16,7 +16,7 @@ pub(crate) use simulation::{Plan, WrongAnswers};
 
 /// The history of a plan.
 pub(crate) fn jsonl(plan: Plan) -> String {
-    match plan.model.name {
+    match plan.model.name() {
         "register" | "stats" => run(plan, values::register, None),
         "eventual-register" => run(plan, values::eventual_register, Some(values::read_any)),
         "kv" => run(plan, values::string, None),

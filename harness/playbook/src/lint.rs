@@ -156,7 +156,7 @@ fn check_model(load: &Load, at: &Cursor) -> Result<(), YamlError> {
     let is_of_program = load.check.is_none() && load.program.is_some();
     let named = at.join(if is_of_program { "use" } else { "check" });
     let model = named.check(load.built_in_model().map(str::parse::<Model>).transpose())?;
-    if let Some(model) = model {
+    if let Some(model) = &model {
         named.check(model.accepts_initial(&load.initial()))?;
         if let Some(f) = load
             .kind

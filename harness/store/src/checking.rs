@@ -26,9 +26,9 @@ pub fn check_history(run: &Path, tasks: &[Task]) -> Result<Vec<Report>> {
 
 impl Part {
     /// How to check this part of a history against a model.
-    pub fn checker_options(&self, model: Model) -> Options {
-        let mut options = Options::new(model);
-        if self.model == Some(model) {
+    pub fn checker_options(&self, model: &Model) -> Options {
+        let mut options = Options::new(model.clone());
+        if self.model.as_ref() == Some(model) {
             options.initial = self.initial.clone();
         }
         options.bank.total = Kind::named(&self.kind).and_then(Kind::total);
@@ -49,7 +49,7 @@ impl Part {
     }
 
     /// The check of this one of `all` workloads of a run against a model.
-    pub fn task(&self, all: &[Part], model: Model) -> Task<'_> {
+    pub fn task(&self, all: &[Part], model: &Model) -> Task<'_> {
         let mut task = Task {
             options: self.checker_options(model),
             processes: None,

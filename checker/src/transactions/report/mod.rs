@@ -45,7 +45,7 @@ pub(crate) fn check(history: &History, options: &Options, data: Data) -> Report 
 type Analyze<'a> = &'a dyn Fn(Goal, &BudgetTracker) -> Result<(Table, Analysis), String>;
 
 fn check_in_pool(history: &History, options: &Options, analyze: Analyze) -> Report {
-    let name = options.model.name;
+    let name = options.model.name();
     let budget = BudgetTracker::new(&options.budget).with_growth_limit();
     let Expect { level, assume } = options.transactions;
     let goal = Goal { level, assume };

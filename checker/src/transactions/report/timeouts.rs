@@ -104,7 +104,7 @@ fn search(history: &History, options: &Options, unsettled: &[u32], started: Inst
         let reason = format!(
             "the verdict depends on which writes of unknown outcome happened, such as op {first}, and {why}"
         );
-        return Report::unknown(options.model.name, reason);
+        return Report::unknown(options.model.name(), reason);
     }
     without.notes.push(format!(
         "the proof leaves out writes of unknown outcome, such as op {first}: the history is invalid \

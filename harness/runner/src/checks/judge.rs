@@ -34,11 +34,12 @@ impl Check {
     /// the report of a check that cannot take place.
     pub(super) fn all(run: &Path, part: &Part) -> Vec<Result<Check, Box<Report>>> {
         if let Err(why) = check_reliable(part) {
-            let model = part.model.map_or(&*part.kind, |it| it.name);
+            let model = part.model.as_ref().map_or(&*part.kind, Model::name);
             return vec![Err(Report::unknown(model, why).into())];
         }
         let program = None;
-        let mut checks = Vec::from_iter(part.model.map(|model| Ok(Check { model, program })));
+        let mut checks =
+            Vec::from_iter(part.model.clone().map(|model| Ok(Check { model, program })));
         for file in &part.programs {
             let started = Judge::start(&run.join(file), &part.options).and_then(|judge| {
                 let why = || format!("{} has no model and no check of its own", file.display());
@@ -82,7 +83,7 @@ pub fn failures(properties: &[Property]) -> Vec<String> {
 
 /// A property of a workload: `register`, `append: snapshot-isolation`, or `set: mine.py` for one
 /// that is not its first.
-fn property(part: &Part, is_first: bool, model: Option<Model>, report: Report) -> Property {
+fn property(part: &Part, is_first: bool, model: Option<&Model>, report: Report) -> Property {
     let level = part.level.unwrap_or(Expect::default().level.into());
     let level = model
         .filter(|it| it.takes_level(level))
@@ -110,13 +111,18 @@ pub fn judge(run: &Path, parts: &[Part], faults: &[FaultRecord]) -> Result<Vec<P
         for program in checks.iter().flatten().flat_map(|it| &it.program) {
             program.set_faults(faults);
         }
-        tasks.extend(checks.iter().flatten().map(|it| part.task(parts, it.model)));
+        tasks.extend(
+            checks
+                .iter()
+                .flatten()
+                .map(|it| part.task(parts, &it.model)),
+        );
     }
     let mut reports = check_history(run, &tasks)?.into_iter();
     let mut properties = Vec::new();
     for (part, checks) in checks {
         for (at, check) in checks.into_iter().enumerate() {
-            let model = check.as_ref().ok().map(|it| it.model);
+            let model = check.as_ref().ok().map(|it| &it.model);
             let report = match check {
                 Ok(check) => {
                     let mut report = reports.next().expect("a report for each task");
@@ -124,7 +130,7 @@ pub fn judge(run: &Path, parts: &[Part], faults: &[FaultRecord]) -> Result<Vec<P
                         .notes
                         .extend(check.program.iter().flat_map(|it| it.notes()));
                     match check.failure() {
-                        Some(why) => failed(check.model.name, why),
+                        Some(why) => failed(check.model.name(), why),
                         None => doubt_durability(report),
                     }
                 }

@@ -117,7 +117,7 @@ impl Workload {
         }
         self.checked = self.history.len();
         let violation = self.checks.iter().find_map(|it| {
-            let mut options = self.part.checker_options(it.model);
+            let mut options = self.part.checker_options(&it.model);
             options.threads = Some(1);
             options.explain = symptom.is_some();
             options.budget.time = CHECK_TIME_MAX;
@@ -128,7 +128,8 @@ impl Workload {
                 return Some(Cause::Violation(reason));
             }
             // Only the built-in model of the workload can report a lasting loss.
-            let is_lost = Some(it.model) == self.part.model && self.loss.is_lasting(&report);
+            let is_lost =
+                Some(&it.model) == self.part.model.as_ref() && self.loss.is_lasting(&report);
             is_lost.then_some(Cause::Suspicion(reason))
         });
         // A program may only work for a complete history.

@@ -9,9 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use ordeal_checker::Model;
-use ordeal_checker::custom::{
-    Call, Definition, Input, Inspection, OwnedModel, Sequential, Violation,
-};
+use ordeal_checker::custom::{Call, Definition, Input, Inspection, Sequential, Violation};
 use ordeal_checker::history::Type;
 use ordeal_store::verdict::FaultRecord;
 use ordeal_system::program::{self, Ability, Description, Options, Program};
@@ -32,7 +30,7 @@ const POINTERS_MAX: usize = 1_000;
 /// A running program with a model or a check. It is stopped when this is dropped.
 pub struct Judge {
     running: Arc<Running>,
-    models: Vec<OwnedModel>,
+    models: Vec<Model>,
 }
 
 struct Running {
@@ -57,8 +55,8 @@ impl Judge {
             undeclared: Mutex::default(),
         });
         let can = |ability| running.description.can(ability);
-        let steps = can(Ability::Step).then(|| OwnedModel::sequential(running.clone()));
-        let check = can(Ability::Check).then(|| OwnedModel::inspecting(running.clone()));
+        let steps = can(Ability::Step).then(|| Model::sequential(running.clone()));
+        let check = can(Ability::Check).then(|| Model::inspecting(running.clone()));
         let models = steps.into_iter().chain(check).collect();
         Ok(Judge { running, models })
     }
@@ -80,7 +78,7 @@ impl Judge {
 
     /// Its sequential model and its check, as far as it has them.
     pub fn models(&self) -> impl Iterator<Item = Model> {
-        self.models.iter().map(OwnedModel::model)
+        self.models.iter().cloned()
     }
 
     /// How the program crashed, hung or broke the protocol, if it did.

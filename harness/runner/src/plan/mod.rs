@@ -532,7 +532,7 @@ impl Plan {
         let playbook = &self.loaded.playbook;
         // A program's check may compare times, too.
         let has_leases = |load: &Load| {
-            load.built_in_model() == Some(fenced_lock::MODEL.name)
+            load.built_in_model() == Some(fenced_lock::MODEL.name())
                 || load.judges().any(|it| it.description.can(Ability::Check))
         };
         match playbook.client_hosts.len() {

@@ -50,7 +50,7 @@ impl Recheck {
             part.level = self.level.or(part.level);
         }
         if let Some(level) = self.level {
-            let chosen: Vec<Model> = parts.iter().filter_map(|part| part.model).collect();
+            let chosen: Vec<Model> = parts.iter().filter_map(|part| part.model.clone()).collect();
             require_level(&chosen, level).map_err(UsageError)?;
         }
         if ordeal_store::is_running(folder.path()) {
@@ -108,7 +108,7 @@ impl Recheck {
         match (&self.model, started) {
             (Some(ModelChoice::BuiltIn(model)), _) => {
                 for part in parts {
-                    (part.model, part.programs) = (Some(*model), Vec::new());
+                    (part.model, part.programs) = (Some(model.clone()), Vec::new());
                     if model.accepts_initial(&part.initial).is_err() {
                         part.initial = Value::Null;
                     }

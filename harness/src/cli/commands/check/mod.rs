@@ -144,7 +144,7 @@ impl Check {
                 let reason = format!("{error}; raise it with --budget");
                 tasks
                     .iter()
-                    .map(|task| Report::unknown(task.options.model.name, &reason))
+                    .map(|task| Report::unknown(task.options.model.name(), &reason))
                     .collect()
             }
             Err(error) => return Err(error),
@@ -277,20 +277,25 @@ impl Check {
         started: Option<&Started>,
     ) -> Result<Vec<Task<'a>>, String> {
         let given: Vec<Model> = match (&self.model, started) {
-            (_, Some(it)) => it.built_in.into_iter().chain(it.judge.models()).collect(),
-            (Some(ModelChoice::BuiltIn(model)), _) => vec![*model],
+            (_, Some(it)) => it
+                .built_in
+                .iter()
+                .cloned()
+                .chain(it.judge.models())
+                .collect(),
+            (Some(ModelChoice::BuiltIn(model)), _) => vec![model.clone()],
             _ => Vec::new(),
         };
         let is_wanted = |part: &&Part| match &self.model {
             None => true,
-            Some(ModelChoice::BuiltIn(model)) => part.model == Some(*model),
+            Some(ModelChoice::BuiltIn(model)) => part.model.as_ref() == Some(model),
             Some(ModelChoice::Program(file)) => part.has_program(file),
         };
         let mut tasks = Vec::new();
         for part in recorded.iter().filter(is_wanted) {
             judge::check_reliable(part)?;
-            let own = part.model.filter(|_| given.is_empty());
-            let models = given.iter().copied().chain(own);
+            let own = part.model.as_ref().filter(|_| given.is_empty());
+            let models = given.iter().chain(own);
             tasks.extend(models.map(|model| part.task(recorded, model)));
         }
         if !recorded.iter().any(|part| is_wanted(&part)) {
@@ -306,7 +311,7 @@ impl Check {
             }));
         }
         for Task { options, .. } in &mut tasks {
-            if let Some(it) = started.filter(|it| it.built_in == Some(options.model)) {
+            if let Some(it) = started.filter(|it| it.built_in.as_ref() == Some(&options.model)) {
                 options.initial = it.judge.description().initial_value();
             }
         }
@@ -320,7 +325,10 @@ impl Check {
         started: Option<&Started>,
     ) -> Result<Vec<Task<'a>>, String> {
         let mut tasks = self.select(recorded, started)?;
-        let chosen: Vec<Model> = tasks.iter().map(|task| task.options.model).collect();
+        let chosen: Vec<Model> = tasks
+            .iter()
+            .map(|task| task.options.model.clone())
+            .collect();
         self.level
             .map_or(Ok(()), |level| require_level(&chosen, level))?;
         for (flag, is_given, setting) in [
@@ -343,7 +351,7 @@ impl Check {
                 .any(|it| *it == models::AUTOMATIC || it.knows_answers(answers))
         {
             let suitable = models::ALL.iter().filter(|it| it.knows_answers(answers));
-            let names: Vec<&str> = suitable.map(|model| model.name).collect();
+            let names: Vec<&str> = suitable.map(Model::name).collect();
             return Err(format!(
                 "--answers {answers} requires the model {}",
                 names.join(" or ")
@@ -363,7 +371,7 @@ impl Check {
         options.by_key = self.by == By::Key;
         options.budget = self.budget;
         if let Some(answers) = self.answers {
-            options.model = options.model.with_answers(answers);
+            options.model = options.model.clone().with_answers(answers);
         }
         if !self.initial.is_null() {
             options.initial = self.initial.clone();
@@ -396,7 +404,7 @@ pub(super) fn require_level(chosen: &[Model], level: NamedLevel) -> Result<(), S
         return Ok(());
     }
     let suitable = models::ALL.iter().filter(|model| model.takes_level(level));
-    let names: Vec<&str> = suitable.map(|model| model.name).collect();
+    let names: Vec<&str> = suitable.map(Model::name).collect();
     Err(format!(
         "--level requires the model {} for {level}",
         names.join(" or ")
@@ -409,7 +417,7 @@ fn require_setting(chosen: &[Model], flag: &str, setting: Setting) -> Result<(),
         return Ok(());
     }
     let suitable = models::ALL.iter().filter(|model| model.takes(setting));
-    let names: Vec<&str> = suitable.map(|model| model.name).collect();
+    let names: Vec<&str> = suitable.map(Model::name).collect();
     Err(format!("{flag} requires the model {}", names.join(" or ")))
 }
 

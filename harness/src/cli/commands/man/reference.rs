@@ -83,7 +83,7 @@ fn models() -> String {
                 format(&operation.answer),
             ]
         });
-        parts.push(format!("## {}\n\n{}\n", model.name, model.summary));
+        parts.push(format!("## {}\n\n{}\n", model.name(), model.summary));
         parts.push(table(["operation", "argument", "answer"], rows));
     }
     parts.join("\n")
