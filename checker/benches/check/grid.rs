@@ -8,6 +8,8 @@
 //! | `kafka,one` | Only the cells that have all these words. Several filters add up. |
 //! | `ops=10000,100000` | The sizes. Ratios are those at the last one. |
 //! | `clients=10`, `keys=10`, `seed=1` | The history. |
+//! | `program=PATH` | A release build of `ordeal`, for the cells `command` and `html`. Without it, they are left out. |
+//! | `keep=FOLDER` | Where to leave the histories, for a profiler. |
 //! | `budget=30` | The seconds for each check. A process that takes twice as long is stopped. |
 
 use std::collections::BTreeMap;
@@ -21,7 +23,7 @@ use ordeal_checker::transactions::{Level, NamedLevel};
 use ordeal_checker::{Model, models};
 use serde_json::Value;
 
-use crate::process::{Check, measure};
+use crate::process::Check;
 use crate::services::{self, Plan, WrongAnswers};
 use crate::table;
 
@@ -32,6 +34,8 @@ struct Settings<'a> {
     keys: usize,
     seed: u64,
     budget: Duration,
+    program: Option<&'a Path>,
+    kept_in: Option<&'a Path>,
 }
 
 impl<'a> Settings<'a> {
@@ -43,6 +47,8 @@ impl<'a> Settings<'a> {
             keys: 10,
             seed: 1,
             budget: Duration::from_secs(30),
+            program: None,
+            kept_in: None,
         };
         let number = |text: &str| text.parse::<usize>().expect(text);
         for argument in arguments {
@@ -52,6 +58,8 @@ impl<'a> Settings<'a> {
                 Some(("clients", count)) => settings.clients = number(count),
                 Some(("keys", count)) => settings.keys = number(count),
                 Some(("seed", seed)) => settings.seed = number(seed) as u64,
+                Some(("program", path)) => settings.program = Some(path.as_ref()),
+                Some(("keep", folder)) => settings.kept_in = Some(folder.as_ref()),
                 Some(("budget", seconds)) => {
                     settings.budget = Duration::from_secs_f64(seconds.parse().expect(seconds));
                 }
@@ -62,6 +70,9 @@ impl<'a> Settings<'a> {
     }
 
     fn selects(&self, cell: Cell) -> bool {
+        if matches!(cell.variant, Variant::Command | Variant::Page) && self.program.is_none() {
+            return false;
+        }
         let name = cell.name();
         let is_in_name = |word: &str| name.split(' ').any(|part| part == word);
         let mut filters = self.filters.iter();
@@ -75,11 +86,15 @@ enum Variant {
     Plain,
     Level(NamedLevel),
     Format(&'static str),
+    /// `ordeal check`.
+    Command,
+    /// `ordeal check --html`.
+    Page,
 }
 
 #[derive(Clone, Copy)]
 struct Cell {
-    model: Model,
+    model: &'static Model,
     unknown_percent: u8,
     wrong_answers: WrongAnswers,
     variant: Variant,
@@ -87,7 +102,7 @@ struct Cell {
 
 /// The cell that all others are compared with.
 const BASELINE: Cell = Cell {
-    model: models::register::MODEL,
+    model: &models::register::MODEL,
     unknown_percent: 0,
     wrong_answers: WrongAnswers::None,
     variant: Variant::Plain,
@@ -97,7 +112,7 @@ impl Cell {
     /// Each comes after those that it is compared with.
     fn all() -> Vec<Cell> {
         let mut cells = Vec::new();
-        for &model in models::ALL {
+        for model in models::ALL {
             for unknown_percent in [0, 1] {
                 for wrong_answers in [WrongAnswers::None, WrongAnswers::One, WrongAnswers::Many] {
                     let cell = Cell {
@@ -120,7 +135,7 @@ impl Cell {
 
     /// The other levels and formats in which the same history is checked.
     fn variants(self) -> Vec<Variant> {
-        let is_register = self.model == models::register::MODEL;
+        let is_register = *self.model == models::register::MODEL;
         let mut variants = Vec::new();
         if self.unknown_percent > 0 && self.wrong_answers != WrongAnswers::Many {
             let mut levels: Vec<NamedLevel> = Vec::new();
@@ -141,7 +156,28 @@ impl Cell {
                 variants.extend(["json", "csv"].map(Variant::Format));
             }
         }
+        if self.unknown_percent == 0 && (is_register || self.model.has_levels()) {
+            variants.extend([Variant::Command, Variant::Page]);
+        }
         variants
+    }
+
+    /// The cell that differs from this one only in what makes it harder.
+    fn easier(self) -> Cell {
+        match self.variant {
+            Variant::Format(_) => Cell {
+                variant: Variant::Plain,
+                ..self
+            },
+            Variant::Page => Cell {
+                variant: Variant::Command,
+                ..self
+            },
+            _ => Cell {
+                wrong_answers: WrongAnswers::None,
+                ..self
+            },
+        }
     }
 
     fn name(self) -> String {
@@ -160,6 +196,8 @@ impl Cell {
             Variant::Plain => format!("model {history}"),
             Variant::Level(level) => format!("level {history} {level}"),
             Variant::Format(format) => format!("format {history} {format}"),
+            Variant::Command => format!("format {history} command"),
+            Variant::Page => format!("format {history} html"),
         }
     }
 
@@ -179,17 +217,28 @@ impl Cell {
             _ => std::fs::write(&file, jsonl).unwrap(),
         }
 
+        if let Some(folder) = settings.kept_in {
+            let name = format!("{} {operations}", self.name()).replace(' ', "_");
+            std::fs::copy(&file, folder.join(name)).unwrap();
+        }
+
         let level = match self.variant {
             Variant::Level(level) => level,
             _ => Level::StrictSerializable.into(),
         };
         let check = Check {
-            model: self.model,
+            model: self.model.clone(),
             level,
             budget: settings.budget,
         };
-        let measured = measure(&check.command(&[file.path()]));
-        let result: Value = serde_json::from_str(&measured.output).unwrap();
+        let page = tempfile::NamedTempFile::new().unwrap();
+        let (measured, result) = match (self.variant, settings.program) {
+            (Variant::Command, Some(program)) => check.measure_program(program, file.path(), None),
+            (Variant::Page, Some(program)) => {
+                check.measure_program(program, file.path(), Some(page.path()))
+            }
+            _ => check.measure(file.path()),
+        };
         let is_correct = self.wrong_answers == WrongAnswers::None;
         assert!(
             !is_correct || result["verdict"] != "invalid",
@@ -250,7 +299,7 @@ pub(crate) fn run(arguments: &[&str]) {
     cells.retain(|cell| settings.selects(*cell) || cell.name() == BASELINE.name());
 
     println!(
-        "| cell | processor seconds | × baseline | × correct | bytes each | check ms | result |"
+        "| cell | processor seconds | × baseline | × easier cell | bytes each | check ms | result |"
     );
     // By name: the seconds at the last size.
     let mut times: BTreeMap<String, f64> = BTreeMap::new();
@@ -284,10 +333,7 @@ pub(crate) fn run(arguments: &[&str]) {
             cell.name(),
             by_size.join(", "),
             ratio(BASELINE),
-            ratio(Cell {
-                wrong_answers: WrongAnswers::None,
-                ..cell
-            }),
+            ratio(cell.easier()),
             last.bytes_per_operation,
             last.result["check_ms"].as_f64().unwrap_or(f64::NAN),
             last.outcome(),

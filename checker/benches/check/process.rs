@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use ordeal_checker::history::{self, ReadOptions};
 use ordeal_checker::transactions::NamedLevel;
-use ordeal_checker::{Budget, Model, Options, Source, Task, check_source};
-use serde_json::json;
+use ordeal_checker::{Budget, Model, Options, Report, Source, Task, check_source};
+use serde_json::{Value, json};
 
 pub(crate) struct Measurement {
     pub(crate) output: String,
@@ -31,7 +31,11 @@ pub(crate) fn measure(command: &[OsString]) -> Measurement {
         output.expect("GNU time is installed"),
     );
     let errors = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{command:?}: {errors}");
+    // `ordeal check` exits with 1 or 2 unless the history is valid.
+    assert!(
+        matches!(output.status.code(), Some(0..=2)),
+        "{command:?}: {errors}"
+    );
     let [user, system, kibibytes]: [f64; 3] =
         serde_json::from_str(errors.lines().last().unwrap()).unwrap();
     Measurement {
@@ -72,6 +76,34 @@ impl Check {
         command
     }
 
+    /// Measures [`Check::command`]. Also returns what it has printed.
+    pub(crate) fn measure(&self, history: &Path) -> (Measurement, Value) {
+        let measured = measure(&self.command(&[history]));
+        let result = serde_json::from_str(&measured.output).unwrap();
+        (measured, result)
+    }
+
+    /// Like [`Check::measure`], for the real `ordeal check`.
+    pub(crate) fn measure_program(
+        &self,
+        program: &Path,
+        history: &Path,
+        page: Option<&Path>,
+    ) -> (Measurement, Value) {
+        let budget = format!("{}ms", self.budget.as_millis());
+        let mut command: Vec<OsString> = vec![program.into(), "check".into(), history.into()];
+        command.extend(
+            ["--json", "--model", self.model.name(), "--budget", &budget].map(OsString::from),
+        );
+        if let Some(page) = page {
+            command.extend(["--html".into(), page.into()]);
+        }
+
+        let measured = measure(&command);
+        let result = summary(&serde_json::from_str(&measured.output).unwrap());
+        (measured, result)
+    }
+
     /// The other side of [`Check::command`].
     pub(crate) fn print_all(&self, paths: &[&str]) {
         // A check that ignores its budget must not hold up the benchmark.
@@ -89,7 +121,7 @@ impl Check {
     }
 
     fn print(&self, path: &Path) {
-        let mut options = Options::new(self.model);
+        let mut options = Options::new(self.model.clone());
         options.set_level(self.level);
         options.budget.time = self.budget;
         let tasks = [Task {
@@ -108,15 +140,19 @@ impl Check {
                 check_source(source, &tasks)
             });
         let result = match reports.as_deref() {
-            Ok([report, ..]) => json!({
-                "verdict": report.missing_evidence().map_or(report.verdict.name(), |_| "without evidence"),
-                "reason": report.reason,
-                "operations": report.figures.ops,
-                "proof": report.counterexample.len().div_ceil(2),
-                "check_ms": report.figures.elapsed_ms,
-            }),
+            Ok([report, ..]) => summary(report),
             other => json!({"verdict": "unknown", "reason": other.err().map(ToString::to_string)}),
         };
         println!("{result}");
     }
+}
+
+fn summary(report: &Report) -> Value {
+    json!({
+        "verdict": report.missing_evidence().map_or(report.verdict.name(), |_| "without evidence"),
+        "reason": report.reason,
+        "operations": report.figures.ops,
+        "proof": report.counterexample.len().div_ceil(2),
+        "check_ms": report.figures.elapsed_ms,
+    })
 }
