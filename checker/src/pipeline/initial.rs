@@ -60,7 +60,7 @@ pub(super) fn suggest(history: &History, options: &Options, mut report: Report) 
     };
     if model.accepts_initial(&again.initial).is_ok() {
         let verdict = (model.check)(history, &again).map_or(Verdict::Unknown, |mut it| {
-            evidence::require(&model, history, &again.initial, &mut it);
+            evidence::require(model, history, &again.initial, &mut it);
             it.verdict
         });
         report.details.suggested_initial = Some(SuggestedInitial {
@@ -92,6 +92,10 @@ fn has_unwritten_read(report: &Report) -> bool {
     if !report.anomalies.is_empty() {
         return report.anomalies.iter().any(|it| it.name == "garbage-read");
     }
+    // A refutation omits the writers that do not matter, but every value that it reads has one.
+    if report.details.refutation.is_some() {
+        return false;
+    }
     let ops = report.counterexample.iter();
     let all: Vec<Access> = ops
         .flat_map(|op| accesses(&op.f, &op.key, &op.value, &op.value))
@@ -108,6 +112,14 @@ struct Key {
     written: HashMap<Value, u32>,
     /// The values that reads returned, each with the rows at which the read began and ended.
     read: Vec<([u32; 2], Value)>,
+    /// The row at which the last of the reads that began before `replaced` had ended.
+    reads_ended: u32,
+}
+
+impl Key {
+    fn is_settled_at(&self, row: u32) -> bool {
+        self.replaced.is_some_and(|replaced| replaced < row) && self.reads_ended < row
+    }
 }
 
 /// The value of each key before it was written, according to the first reads: null if it was empty,
@@ -125,7 +137,13 @@ fn first_values(history: &History) -> Vec<(Value, Value)> {
         }
         for (key, read, written) in accesses(entry.f, &value(entry.key), &argument, &answer) {
             let key = keys.entry(key.clone()).or_default();
-            if let Some(value) = read.filter(|_| entry.is_ok()) {
+            // Whatever begins after the key's first reads and its first write have ended says nothing about them.
+            if key.is_settled_at(entry.invoked) {
+                continue;
+            }
+            let is_early = key.replaced.is_none_or(|row| entry.invoked < row);
+            if let Some(value) = read.filter(|_| is_early && entry.is_ok()) {
+                key.reads_ended = key.reads_ended.max(entry.ended);
                 key.read.push(([entry.invoked, entry.ended], value.clone()));
             }
             if let Some(value) = written {

@@ -197,7 +197,8 @@ fn analyze_lists(
     evaluator.run()
 }
 
-/// If the strongest level was asked for, searches for a proof first: it implies all other levels.
+/// Searches for a proof of the strongest level first, if that was asked for, or if real time makes it the cheapest for a long
+/// history: it implies all other levels.
 fn analyze_registers(
     table: &Table,
     goal: Goal,
@@ -216,22 +217,22 @@ fn analyze_registers(
     }
     let findings = &mut analysis.findings;
     let mut strongest = None;
-    if findings.is_empty() && goal.level == analysis.strongest {
+    let is_asked = goal.level == analysis.strongest;
+    let is_shortcut = table.has_real_time() && table.len() >= evaluate::LONG_HISTORY;
+    if findings.is_empty() && (is_asked || is_shortcut) {
         let half = budget.with_timeout(budget.time_left() / 2);
-        match search(
-            table,
-            &writers,
-            None,
-            goal.level,
-            Effort::first(table),
-            &half,
-        ) {
+        let effort = if is_asked {
+            Effort::first(table)
+        } else {
+            Effort::brief(table)
+        };
+        match search(table, &writers, None, analysis.strongest, effort, &half) {
             Ok(SearchResult::Proven(events)) => {
-                analysis.add_proof(goal.level, events);
+                analysis.add_proof(analysis.strongest, events);
                 return Ok(());
             }
             // The verdict stands if the budget runs out later, and no further search is needed for it.
-            Ok(SearchResult::Refuted) => analysis.refuted.push(goal.level),
+            Ok(SearchResult::Refuted) if is_asked => analysis.refuted.push(goal.level),
             result => strongest = result.ok(),
         }
     }

@@ -361,20 +361,27 @@ impl Minimizer<'_> {
     /// Removes the transactions of unknown outcome whose writes were not read.
     fn without_unread(&self, mut txns: Vec<CoreTxn>) -> Vec<CoreTxn> {
         let table = self.table;
-        let mut read: HashSet<u32> = HashSet::new();
-        for it in txns.iter().filter(|it| !it.writes_only) {
-            for op in table.reads(it.txn) {
-                match table.data() {
-                    Data::Lists => read.extend(table.list(op)),
-                    Data::Registers => read.extend([table.version_read(op)]),
-                }
+        let mut is_version_read = vec![false; table.version_count()];
+        let readers = txns.iter().filter(|it| !it.writes_only);
+        for op in readers.flat_map(|it| table.reads(it.txn)) {
+            let versions = match table.data() {
+                Data::Lists => table.list(op),
+                Data::Registers => &[table.version_read(op)],
+            };
+            for &version in versions {
+                is_version_read[version as usize] = true;
             }
         }
-        read.retain(|it| !self.ignored.contains(it));
-        let sources = self
-            .sources
-            .of(&self.counting_reads(&txns).collect::<Vec<_>>());
-        let is_read = |txn| table.written(txn).any(|it| read.contains(&it)) || sources.contain(txn);
+        for &version in &self.ignored {
+            is_version_read[version as usize] = false;
+        }
+
+        let ambiguous: Vec<LeftOut> = self.counting_reads(&txns).collect();
+        let sources = self.sources.of(&ambiguous);
+        let is_read = |txn| {
+            table.written(txn).any(|it| is_version_read[it as usize])
+                || (!ambiguous.is_empty() && sources.contain(txn))
+        };
         txns.retain(|it| !it.writes_only || is_read(it.txn));
         txns
     }
