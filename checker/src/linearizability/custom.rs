@@ -9,7 +9,7 @@
 use std::cell::RefCell;
 use std::hash::Hash;
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
@@ -29,8 +29,8 @@ use crate::objects::register::NEVER;
 /// The steps of earlier keys are forgotten once they take this much memory.
 const KEPT_BYTES_MAX: usize = 64 << 20;
 
-/// How long an explanation may compute steps after the time budget has run out.
-const GRACE: Duration = Duration::from_secs(10);
+/// An explanation may compute steps for this fraction of the time budget after that has run out.
+const GRACE_DIVISOR: u32 = 20;
 
 /// Longer states are abridged in explanations.
 const SHOWN_BYTES_MAX: usize = 200;
@@ -188,8 +188,10 @@ impl<'a> Steps<'a> {
     }
 
     /// Allows more steps, for the report.
-    pub(super) fn grant_time(&mut self, tracker: &BudgetTracker) {
-        self.deadline = Instant::now().checked_add(tracker.time_left().saturating_add(GRACE));
+    pub(super) fn grant_time(&mut self, context: &Context) {
+        let grace = context.options.budget.time / GRACE_DIVISOR;
+        let time = context.tracker.time_left().saturating_add(grace);
+        self.deadline = Instant::now().checked_add(time);
         self.halt.take_if(|halt| *halt == Halt::OutOfTime);
     }
 

@@ -78,6 +78,9 @@ pub(crate) use report::replace_proof;
 use rounds::{Decision, FIRST_STEPS};
 use state_space::{Answer, NumberedStates, RegisterStates, StateSpace, TimedOp};
 
+/// A hasty search that succeeds does so in one pass, so it gets the steps for that before the exact ones waste theirs.
+const HASTY_STEPS_FACTOR: u64 = 10;
+
 /// Checks registers.
 ///
 /// # Errors
@@ -206,7 +209,7 @@ fn search_custom(context: &Context, objects: &[Object<u32>], steps: &Mutex<Steps
             (Box::new(space), objects[number].operations.clone())
         })
     };
-    custom::lock(steps).grant_time(context.tracker);
+    custom::lock(steps).grant_time(context);
     let is_sound = || custom::lock(steps).halt.is_none();
     if let Some(report) = is_sound().then(|| build(context)).filter(|_| is_sound()) {
         return report;
@@ -254,7 +257,7 @@ fn check<M: Specification>(
             && let Some(order) = search::search_hastily::<dyn StateSpace>(
                 &mut space,
                 operations,
-                &mut Meter::new(tracker, steps),
+                &mut Meter::new(tracker, steps.saturating_mul(HASTY_STEPS_FACTOR)),
             )
         {
             return Ok(Decision::Valid(Some(order)));
