@@ -2,8 +2,10 @@
 
 use serde_json::Value;
 
+use crate::history::Json;
+
 /// The value of a JSON integer. None for any other value.
-pub(crate) fn from_json(number: &Value) -> Option<i128> {
+pub(crate) fn from_json(number: Json) -> Option<i128> {
     let signed = number.as_i64().map(i128::from);
     signed.or_else(|| number.as_u64().map(i128::from))
 }

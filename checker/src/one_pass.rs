@@ -13,7 +13,7 @@ use crate::budget::interrupt::{self, Interrupt};
 use crate::glossary;
 use crate::history::entry::{Entry, entries};
 use crate::history::mapping::accesses::may_have_held;
-use crate::history::{Extent, History, Outcome, Subject, ValueId};
+use crate::history::{Extent, History, Json, Outcome, Subject, ValueId};
 use crate::integer;
 use crate::model::initial::Initial;
 use crate::model::options::Options;
@@ -30,6 +30,9 @@ pub(crate) const ABORTED_READ: Finding = Finding::violation(
 )
 .plural("reads of failed writes");
 
+/// Checks the operations on one object, which are in the order of their invocations.
+pub(crate) type Check = fn(&mut Tally, &[Entry]);
+
 /// Runs a check on the operations of each key, or on all of them when there is only one object.
 /// Operations that the model does not understand are left out, and the verdict is then unknown.
 /// So it is if the time runs out.
@@ -39,7 +42,7 @@ pub(crate) const ABORTED_READ: Finding = Finding::violation(
 pub(crate) fn check_keys(
     history: &History,
     options: &Options,
-    check: fn(&mut Tally, &[Entry]),
+    check: Check,
 ) -> Result<Report, String> {
     let interrupt = Interrupt::new(&options.budget);
     let entries = entries(history)?;
@@ -70,12 +73,7 @@ pub(crate) fn check_keys(
     Ok(survey.apply(tally.finish()))
 }
 
-fn check_understood(
-    tally: &mut Tally,
-    survey: &mut Survey,
-    mut entries: Vec<Entry>,
-    check: fn(&mut Tally, &[Entry]),
-) {
+fn check_understood(tally: &mut Tally, survey: &mut Survey, mut entries: Vec<Entry>, check: Check) {
     entries.retain(|entry| {
         tally.count_work(entry.answer);
         survey.understands(entry)
@@ -114,9 +112,9 @@ fn group_by_key(entries: Vec<Entry<'_>>) -> Vec<Vec<Entry<'_>>> {
 pub(crate) fn after_greatest<'a, N: Copy + Ord>(
     operations: &[(N, Entry<'a>)],
 ) -> impl Iterator<Item = [(N, Entry<'a>); 2]> {
-    let mut ended = operations.to_vec();
+    let mut ended: Vec<&(N, Entry)> = operations.iter().collect();
     ended.order_by_number(|(_, entry)| entry.ended);
-    let mut ended = ended.into_iter().peekable();
+    let mut ended = ended.into_iter().copied().peekable();
     let mut greatest: Option<(N, Entry)> = None;
     operations.iter().filter_map(move |operation| {
         let began = operation.1.invoked;
@@ -315,6 +313,18 @@ impl<'a> Tally<'a> {
         self.history.values().value(id)
     }
 
+    /// A value that is not yet parsed. Checks use this for all but the values of their findings.
+    pub(crate) fn view(&self, id: ValueId) -> Json<'a> {
+        self.count_work(id);
+        self.history.values().view(id)
+    }
+
+    /// Like [`Tally::view`], ends the check if its time has run out. For loops over records that were parsed before.
+    pub(crate) fn count_records(&self, records: usize) {
+        const RECORD_BYTES: usize = 16;
+        self.interrupt.count(records * RECORD_BYTES);
+    }
+
     /// Ends the check if its time has run out.
     fn count_work(&self, id: ValueId) {
         let text = self.history.values().json_bytes(id);
@@ -323,13 +333,12 @@ impl<'a> Tally<'a> {
 
     /// The integer of an id; none for other values.
     pub(crate) fn integer(&self, id: ValueId) -> Option<i64> {
-        self.count_work(id);
-        id.small_integer().or_else(|| self.value(id).as_i64())
+        self.view(id).as_i64()
     }
 
     /// True if an operation failed with this error.
     pub(crate) fn failed_with(&self, entry: &Entry, error: &str) -> bool {
-        let actual = entry.completed.and_then(|row| self.history.error(row));
+        let actual = entry.completed().and_then(|row| self.history.error(row));
         entry.outcome == Outcome::Fail && actual.as_deref() == Some(error)
     }
 

@@ -26,7 +26,13 @@ fn every_model_has_a_case() {
         .chain(of_calls)
         .chain([models::etcd::MODEL.name(), models::stats::MODEL.name()])
         .collect();
-    assert_eq!(tested, models::ALL.iter().map(|it| it.name).collect());
+    assert_eq!(
+        tested,
+        models::ALL
+            .iter()
+            .map(ordeal_checker::Model::name)
+            .collect()
+    );
 }
 
 fn with_nodes(ops: &[Op]) -> History {

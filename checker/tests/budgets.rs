@@ -15,12 +15,12 @@ use crate::services::{self, Plan, WrongAnswers};
 
 /// Asserts that the verdict is unknown without time, and also with this little memory. `during`
 /// is the end of the reason.
-fn assert_runs_out(recipe: &Recipe, model: Model, memory_bytes: u64, during: &str) {
+fn assert_runs_out(recipe: &Recipe, model: &Model, memory_bytes: u64, during: &str) {
     for (time, memory_bytes, name) in [
         (Duration::ZERO, 1 << 30, "time"),
         (Duration::MAX, memory_bytes, "memory"),
     ] {
-        let mut options = Options::new(model);
+        let mut options = Options::new(model.clone());
         options.budget = Budget { time, memory_bytes };
         let report = check(&generate(recipe), &options);
         assert_eq!(report.verdict, Verdict::Unknown);
@@ -31,12 +31,12 @@ fn assert_runs_out(recipe: &Recipe, model: Model, memory_bytes: u64, during: &st
 
 #[test]
 fn an_exhausted_budget_makes_the_verdict_unknown() {
-    assert_runs_out(&transactions(LISTS, 100, 1), list_append::MODEL, 1_000, "");
+    assert_runs_out(&transactions(LISTS, 100, 1), &list_append::MODEL, 1_000, "");
 }
 
 #[test]
 fn every_model_stops_when_its_time_has_run_out() {
-    for &model in models::ALL {
+    for model in models::ALL {
         let history = read_text(&services::jsonl(Plan {
             model,
             operations: 10_000,
@@ -46,7 +46,7 @@ fn every_model_stops_when_its_time_has_run_out() {
             wrong_answers: WrongAnswers::None,
             seed: 0,
         }));
-        let mut options = Options::new(model);
+        let mut options = Options::new(model.clone());
         options.budget.time = Duration::ZERO;
         let reason = check(&history, &options).reason;
         let has_stopped = reason
@@ -63,7 +63,7 @@ fn a_budget_that_runs_out_while_decoding_is_reported() {
         ..Recipe::default()
     };
     let during = " while the operations were decoded";
-    assert_runs_out(&recipe, queue::MODEL, 1 << 12, during);
+    assert_runs_out(&recipe, &queue::MODEL, 1 << 12, during);
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn concurrent_updates_of_one_version_need_linear_memory() {
             [(Type::Invoke, txn(&Value::Null)), (Type::Ok, txn(&nothing))]
                 .map(|(type_, txn)| Op::new(0, type_, "txn", txn))
         });
-        let report = check(&ops.collect(), &Options::new(model));
+        let report = check(&ops.collect(), &Options::new(model.clone()));
         let lost = report.anomalies.iter().find(|it| it.name == "lost-update");
         assert_eq!(lost.map(|it| it.count), Some(MANY as u64 - 1), "{model}");
         let bytes = report.figures.memory_bytes;

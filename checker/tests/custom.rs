@@ -137,15 +137,15 @@ fn is_linearizable(state: u64, left: &[Timed], failed: &mut BTreeSet<(u64, Vec<u
         })
 }
 
-fn options(model: Model) -> Options {
-    let mut options = Options::new(model);
+fn options(model: &Model) -> Options {
+    let mut options = Options::new(model.clone());
     options.budget.time = Duration::from_secs(600);
     options
 }
 
 #[test]
 fn verdicts_agree_with_brute_force_with_one_next_state_and_with_several() {
-    let options = options(Counter::model(usize::MAX).0);
+    let options = options(&Counter::model(usize::MAX).0);
     let mut counts = [0; 2];
     for seed in 0..200 {
         let names = [&["add", "read"][..], &["add", "maybe-add", "read", "read"]];
@@ -160,8 +160,8 @@ fn verdicts_agree_with_brute_force_with_one_next_state_and_with_several() {
             "seed {seed}: {report:#?}"
         );
         assert_ne!(
-            json!(report.details)["confirmed_by_second_engine"],
-            false,
+            report.details.confirmed_by_second_engine,
+            Some(false),
             "seed {seed}"
         );
         counts[usize::from(is_valid)] += 1;
@@ -184,7 +184,7 @@ fn the_proof_of_a_late_violation_is_short_and_each_step_is_computed_once() {
         .zip(ops)
         .map(|(index, op)| Op { index, ..op })
         .collect();
-    let report = check(&history, &options(model));
+    let report = check(&history, &options(&model));
     let finding = &report.findings()[0];
     assert_eq!(
         (&*finding.name, finding.operations.len()),
@@ -201,9 +201,9 @@ fn a_model_that_fails_at_any_step_gives_no_verdict() {
     for seed in 0..10 {
         let (history, _) = simulate(seed, 30, 0.2, &["add", "read"]);
         let (model, counter) = Counter::model(usize::MAX);
-        check(&history, &options(model));
+        check(&history, &options(&model));
         for steps_max in 0..counter.steps.load(Ordering::Relaxed) {
-            let report = check(&history, &options(Counter::model(steps_max).0));
+            let report = check(&history, &options(&Counter::model(steps_max).0));
             let found = (report.verdict, report.reason.as_deref());
             assert_eq!(found, (Verdict::Unknown, Some("it broke")), "seed {seed}");
         }
@@ -249,7 +249,7 @@ fn the_findings_of_a_check_point_at_operations() {
             ]
         };
         let model = Model::inspecting(inspection);
-        let report = check(&results.iter().flat_map(read).collect(), &options(model));
+        let report = check(&results.iter().flat_map(read).collect(), &options(&model));
         let is_final = model.is_final(&report);
         (report, is_final)
     };

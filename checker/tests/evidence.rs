@@ -19,7 +19,7 @@ fn a_history_in_which_nothing_succeeded_is_unknown() {
                 [Type::Invoke, outcome]
                     .map(|type_| Op::new(process, type_, operation.names[0], argument.clone()))
             });
-            let report = check(&ops.collect::<History>(), &Options::new(*model));
+            let report = check(&ops.collect::<History>(), &Options::new(model.clone()));
             assert_eq!(report.verdict, Verdict::Unknown, "{model}: {report:?}");
         }
     }

@@ -62,13 +62,13 @@ impl Script {
         self.poll_from_beginning(by, offsets).poll(by, &[])
     }
 
-    fn check(&self, model: Model) -> Report {
+    fn check(&self, model: &Model) -> Report {
         let history: History = self.0.iter().cloned().collect();
-        check(&history, &Options::new(model))
+        check(&history, &Options::new(model.clone()))
     }
 
     /// The verdict, and the names of the anomalies.
-    fn result(&self, model: Model) -> String {
+    fn result(&self, model: &Model) -> String {
         let report = self.check(model);
         let names = report.anomalies.iter().map(|it| it.name.as_str());
         let words: Vec<&str> = [report.verdict.name()].into_iter().chain(names).collect();
@@ -85,9 +85,9 @@ fn a_hole_in_a_poll_is_a_violation_but_a_gap_in_the_offsets_is_not() {
     let mut script = Script::log(&[0, 4, 9]);
     script.poll((1, "a"), &[0, 4, 9]);
     script.poll((2, "a"), &[0]).poll((2, "a"), &[4, 9]);
-    assert_eq!(script.result(log::STRICT), "valid");
+    assert_eq!(script.result(&log::STRICT), "valid");
     script.poll((3, "a"), &[0, 9]);
-    assert_eq!(script.result(log::MODEL), "invalid poll-hole");
+    assert_eq!(script.result(&log::MODEL), "invalid poll-hole");
 }
 
 #[test]
@@ -96,8 +96,8 @@ fn skips_and_rewinds_are_violations_only_if_the_model_is_strict() {
         let mut script = Script::log(&[0, 1, 2, 3]);
         script.poll((1, "a"), &[0, 1, 2, 3]);
         script.poll((2, "a"), &[0, 1]).poll((2, "a"), &[next]);
-        assert_eq!(script.result(log::MODEL), format!("valid {name}"));
-        assert_eq!(script.result(log::STRICT), format!("invalid {name}"));
+        assert_eq!(script.result(&log::MODEL), format!("valid {name}"));
+        assert_eq!(script.result(&log::STRICT), format!("invalid {name}"));
     }
 }
 
@@ -107,7 +107,7 @@ fn a_consumer_may_go_back_after_a_failure_or_on_request() {
     script.poll((1, "a"), &[0, 1]).fail((1, "a"), "poll");
     script.poll((1, "a"), &[0, 1]).poll((1, "b"), &[0, 1]);
     script.read_log((1, "b"), &[0, 1]);
-    assert_eq!(script.result(log::STRICT), "valid");
+    assert_eq!(script.result(&log::STRICT), "valid");
 }
 
 #[test]
@@ -116,8 +116,8 @@ fn records_that_were_polled_must_still_be_there_at_the_end() {
         let mut script = Script::log(&[0, 1, 2]);
         script.poll((1, "a"), &[0, 1, 2]).poll((2, "a"), &[0]);
         script.read_log((3, "a"), left).read_log((4, "b"), left);
-        assert_eq!(script.result(log::MODEL), "invalid purged", "{left:?}");
-        let count = script.check(log::MODEL).anomalies[0].count;
+        assert_eq!(script.result(&log::MODEL), "invalid purged", "{left:?}");
+        let count = script.check(&log::MODEL).anomalies[0].count;
         assert_eq!(count, 3 - left.len() as u64);
     }
 }
@@ -126,7 +126,7 @@ fn records_that_were_polled_must_still_be_there_at_the_end() {
 fn a_client_that_never_went_back_proves_no_loss() {
     let mut script = Script::log(&[0, 1]);
     script.poll((1, "a"), &[0]).read_log((2, "a"), &[1]);
-    assert_eq!(script.result(log::MODEL), "unknown");
+    assert_eq!(script.result(&log::MODEL), "unknown");
 }
 
 #[test]
@@ -134,13 +134,13 @@ fn a_final_read_that_was_cut_short_proves_nothing_about_the_rest() {
     let mut script = Script::log(&[0, 1]);
     script.poll((1, "a"), &[0, 1]).read_log((2, "a"), &[0, 1]);
     script.poll_from_beginning((3, "b"), &[0]);
-    assert_eq!(script.result(log::MODEL), "unknown");
+    assert_eq!(script.result(&log::MODEL), "unknown");
     script.poll((3, "b"), &[]);
-    assert_eq!(script.result(log::MODEL), "invalid not-replicated");
+    assert_eq!(script.result(&log::MODEL), "invalid not-replicated");
     script.fail((4, "b"), "poll");
-    assert_eq!(script.result(log::MODEL), "unknown");
+    assert_eq!(script.result(&log::MODEL), "unknown");
     script.read_log((5, "b"), &[0, 1]);
-    assert_eq!(script.result(log::MODEL), "valid");
+    assert_eq!(script.result(&log::MODEL), "valid");
 }
 
 /// The definition: the verdict depends on what each node returned last, and not on their order.
@@ -165,7 +165,7 @@ fn the_last_read_of_each_node_decides() {
         let is_whole = lengths.values().all(|length| *length == all.len());
         invalid += u64::from(!is_whole);
         let expected = [Verdict::Invalid, Verdict::Valid][usize::from(is_whole)];
-        for report in [set.check(set_full::MODEL), log.check(log::MODEL)] {
+        for report in [set.check(&set_full::MODEL), log.check(&log::MODEL)] {
             assert_eq!(report.verdict, expected, "seed {seed}: {report:#?}");
         }
     }
@@ -177,10 +177,10 @@ fn a_node_that_lags_and_then_fails_is_not_accused() {
     let mut script = Script::default();
     script.add("a", 1).add("a", 2).read("b", &[1]);
     script.read("a", &[1, 2]);
-    assert_eq!(script.result(set_full::MODEL), "invalid not-replicated");
-    assert!(script.check(set_full::MODEL).explanation[0].contains(r#""b""#));
+    assert_eq!(script.result(&set_full::MODEL), "invalid not-replicated");
+    assert!(script.check(&set_full::MODEL).explanation[0].contains(r#""b""#));
     script.fail((0, "b"), "read");
-    assert_eq!(script.result(set_full::MODEL), "unknown stale");
+    assert_eq!(script.result(&set_full::MODEL), "unknown stale");
 }
 
 #[test]
@@ -188,7 +188,7 @@ fn a_read_before_the_last_add_is_not_final() {
     let mut script = Script::default();
     script.add("a", 1).read("b", &[]).add("a", 2);
     script.read("a", &[1, 2]);
-    assert_eq!(script.result(set_full::MODEL), "valid stale");
+    assert_eq!(script.result(&set_full::MODEL), "valid stale");
 }
 
 #[test]
@@ -214,16 +214,16 @@ fn unacknowledged_elements_are_told_apart() {
     script.call((1, "a"), "add", json!(2), (Type::Info, json!(2)));
     script.read("a", &[1, 2]).read("a", &[1]);
     let name = "lost-unacknowledged";
-    assert_eq!(script.result(set_full::MODEL), format!("invalid {name}"));
+    assert_eq!(script.result(&set_full::MODEL), format!("invalid {name}"));
     let lenient = set_full::ACKNOWLEDGED;
-    assert_eq!(script.result(lenient), format!("valid {name}"));
+    assert_eq!(script.result(&lenient), format!("valid {name}"));
     script.read("a", &[]);
-    assert_eq!(script.result(lenient), format!("invalid lost {name}"));
+    assert_eq!(script.result(&lenient), format!("invalid lost {name}"));
 }
 
 #[test]
 fn a_loss_is_lasting_once_every_node_has_shown_it_for_seconds() {
-    let is_lasting = |script: &Script| set_full::has_lasting_loss(&script.check(set_full::MODEL));
+    let is_lasting = |script: &Script| set_full::has_lasting_loss(&script.check(&set_full::MODEL));
     let mut script = Script::default();
     script.add("a", 1).add("b", 2);
     for _ in 0..6 {
@@ -250,7 +250,7 @@ fn a_queue_says_how_many_items_it_forgave() {
         );
     }
     script.call((0, "a"), "dequeue", Value::Null, (Type::Ok, Value::Null));
-    let report = script.check(ordeal_checker::models::total_queue::MODEL);
+    let report = script.check(&ordeal_checker::models::total_queue::MODEL);
     let counts = report.anomalies.iter().map(|it| (&*it.name, it.count));
     assert!(counts.eq([("lost", 1), ("forgiven", 2)]), "{report:#?}");
     assert_eq!(json!(report.details)["forgiven"], 2);
@@ -269,13 +269,13 @@ fn convergence_needs_a_final_read_of_every_node_that_was_read() {
         script.call((0, "a"), "read", Value::Null, (Type::Ok, full.clone()));
         assert!(
             script
-                .check(model)
+                .check(&model)
                 .reason
                 .unwrap()
                 .starts_with("b has no final read")
         );
         script.call((1, "b"), "read", Value::Null, (Type::Ok, full));
-        assert_eq!(script.result(model), "valid");
+        assert_eq!(script.result(&model), "valid");
     }
 }
 
@@ -287,7 +287,7 @@ fn the_node_that_differs_from_the_majority_is_blamed() {
         for node in ["a", "b", "c"] {
             script.read(node, if node == odd { &[] } else { &[1] });
         }
-        let reason = script.check(eventual::SET).reason.unwrap();
+        let reason = script.check(&eventual::SET).reason.unwrap();
         assert!(
             reason.contains(&format!("see read (process 0 on {odd},")),
             "{reason}"
@@ -297,7 +297,7 @@ fn the_node_that_differs_from_the_majority_is_blamed() {
 
 /// Makes the `writes`, and then has two processes read through one node. The second begins `delay_ms` after the first.
 fn with_two_last_reads(
-    model: Model,
+    model: &Model,
     writes: &[(&str, Value, Value)],
     answers: [&Value; 2],
     delay_ms: u64,
@@ -314,7 +314,7 @@ fn with_two_last_reads(
         call(0, 10 * nth, f, argument.clone(), answer);
     }
     for (process, time_ms, answer) in [(1, 100, answers[0]), (2, 100 + delay_ms, answers[1])] {
-        if model == log::MODEL {
+        if *model == log::MODEL {
             call(
                 process,
                 time_ms,
@@ -335,7 +335,7 @@ fn with_two_last_reads(
     }
     ops.sort_by_key(|it| it.0);
     let lines: Vec<String> = ops.into_iter().map(|it| it.1).collect();
-    check(&read_text(&lines.join("\n")), &Options::new(model))
+    check(&read_text(&lines.join("\n")), &Options::new(model.clone()))
 }
 
 #[test]
@@ -365,7 +365,7 @@ fn the_order_of_the_lines_does_not_decide_which_read_was_the_last() {
             ([right, wrong], 1, Verdict::Invalid),
             ([wrong, right], 1, Verdict::Valid),
         ] {
-            let report = with_two_last_reads(model, writes, answers, delay_ms);
+            let report = with_two_last_reads(&model, writes, answers, delay_ms);
             let case = format!("{model}, {answers:?}, {delay_ms} ms: {:?}", report.reason);
             assert_eq!(report.verdict, expected, "{case}");
             assert_eq!(

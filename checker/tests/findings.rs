@@ -106,7 +106,7 @@ fn anomalies_that_are_allowed_are_no_violations() {
     let finding = &report.findings()[0];
     assert_eq!(finding.name, "write skew (G2-item)");
     assert_eq!(finding.severity, Severity::Allowed);
-    let details = &report.anomalies[0].details;
+    let details = json!(report.anomalies[0].details);
     assert_eq!(json!(finding.transactions), details["transactions"]);
     assert_eq!(json!(finding.dependencies), details["steps"]);
     assert_eq!(report.expected_level(), Some(Level::SnapshotIsolation));

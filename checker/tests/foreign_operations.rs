@@ -8,7 +8,7 @@ use rand::{RngExt, SeedableRng};
 use serde_json::Value;
 
 /// One operation of each kind that a model declares, with its examples as values.
-fn examples(model: Model) -> Vec<[Op; 2]> {
+fn examples(model: &Model) -> Vec<[Op; 2]> {
     let json = |text: &str| serde_json::from_str::<Value>(text).expect(text);
     let names = model
         .operations
@@ -25,7 +25,7 @@ fn examples(model: Model) -> Vec<[Op; 2]> {
 }
 
 /// True if the model declares an operation of this name that accepts these values.
-fn understands(model: Model, [invocation, completion]: &[Op; 2]) -> bool {
+fn understands(model: &Model, [invocation, completion]: &[Op; 2]) -> bool {
     model.operations.is_empty()
         || model.operation(&invocation.f).is_some_and(|it| {
             // Nothing is concluded from the values of an operation of unknown outcome.
@@ -37,8 +37,8 @@ fn understands(model: Model, [invocation, completion]: &[Op; 2]) -> bool {
 #[test]
 fn a_model_understands_its_own_examples() {
     for model in ALL {
-        let history: History = examples(*model).into_iter().flatten().collect();
-        let report = check(&history, &Options::new(*model));
+        let history: History = examples(model).into_iter().flatten().collect();
+        let report = check(&history, &Options::new(model.clone()));
         assert!(report.not_understood.is_empty(), "{model}: {report:#?}");
     }
 }
@@ -47,16 +47,16 @@ fn a_model_understands_its_own_examples() {
 fn a_history_of_another_model_is_unknown() {
     let mut pairs = 0;
     for other in ALL {
-        let examples = examples(*other);
+        let examples = examples(other);
         for model in ALL {
-            let foreign = examples.iter().filter(|it| !understands(*model, it));
+            let foreign = examples.iter().filter(|it| !understands(model, it));
             let foreign: History = foreign.flatten().cloned().collect();
             if foreign.is_empty() {
                 continue;
             }
-            let report = check(&foreign, &Options::new(*model));
+            let report = check(&foreign, &Options::new(model.clone()));
             if report.model != model.name() {
-                assert_eq!(other.name, "etcd", "only its format implies a model");
+                assert_eq!(other.name(), "etcd", "only its format implies a model");
                 continue;
             }
             assert_eq!(
@@ -76,10 +76,10 @@ fn a_history_of_another_model_is_unknown() {
 fn a_verdict_never_rests_on_an_operation_that_is_not_understood() {
     let seed = crate::random::seed();
     let mut rng = StdRng::seed_from_u64(seed);
-    let all: Vec<[Op; 2]> = ALL.iter().flat_map(|model| examples(*model)).collect();
+    let all: Vec<[Op; 2]> = ALL.iter().flat_map(examples).collect();
     let (mut understood, mut decided) = (0, 0);
     for _ in 0..crate::random::rounds(20_000) {
-        let model = ALL[rng.random_range(0..ALL.len())];
+        let model = &ALL[rng.random_range(0..ALL.len())];
         let own = examples(model);
         let count = rng.random_range(1..6);
         let draw = |_| {
@@ -99,7 +99,7 @@ fn a_verdict_never_rests_on_an_operation_that_is_not_understood() {
             .filter(matters)
             .all(|ops| understands(model, ops));
         let history: History = ops.iter().flatten().cloned().collect();
-        let report = check(&history, &Options::new(model));
+        let report = check(&history, &Options::new(model.clone()));
         let is_decided = report.verdict != Verdict::Unknown;
         if is_decided && !is_whole && report.model == model.name() {
             assert_eq!(report.verdict, Verdict::Invalid, "{model}: {ops:#?}");
@@ -120,7 +120,10 @@ fn a_verdict_never_rests_on_an_operation_that_is_not_understood() {
                         || late.is_some_and(|late| it.argument.accepts(late))
                 })
             });
-            let before = check(&known.flatten().cloned().collect(), &Options::new(model));
+            let before = check(
+                &known.flatten().cloned().collect(),
+                &Options::new(model.clone()),
+            );
             assert_ne!(before.verdict, Verdict::Valid, "{model}: {ops:#?}");
         }
         understood += u32::from(is_whole);
@@ -135,13 +138,13 @@ fn a_verdict_never_rests_on_an_operation_that_is_not_understood() {
 #[test]
 fn one_foreign_operation_makes_the_verdict_unknown() {
     for model in ALL.iter().filter(|model| !model.operations.is_empty()) {
-        let mut ops = examples(*model);
+        let mut ops = examples(model);
         ops.insert(
             0,
             [Type::Invoke, Type::Ok].map(|type_| Op::new(0, type_, "defragment", 1)),
         );
         let history: History = ops.into_iter().flatten().collect();
-        let report = check(&history, &Options::new(*model));
+        let report = check(&history, &Options::new(model.clone()));
         assert_eq!(report.verdict, Verdict::Unknown, "{model}: {report:#?}");
         assert!(
             report.reason.unwrap_or_default().contains("defragment"),

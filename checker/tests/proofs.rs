@@ -64,7 +64,8 @@ struct Line<'a> {
 
 impl<'a> Line<'a> {
     fn of_op(log: &'a str, report: &Report, index: u64) -> Self {
-        let places = json!(report.details)["lines"].as_array().unwrap();
+        let details = serde_json::json!(report.details);
+        let places = details["lines"].as_array().unwrap();
         let place = places
             .iter()
             .find(|it| it["op"] == index)
@@ -192,8 +193,8 @@ fn assert_true(log: &str, report: &Report) {
     }
 }
 
-fn report(log: &str, model: Model) -> Report {
-    check(&read_text(log), &Options::new(model))
+fn report(log: &str, model: &Model) -> Report {
+    check(&read_text(log), &Options::new(model.clone()))
 }
 
 /// Prints the case of a failed assertion.
@@ -215,7 +216,7 @@ fn a_proof_cites_each_operation_as_the_file_has_it() {
         for _ in 0..rounds {
             let log = random_log(&mut rng);
             for model in [models::register::MODEL, models::kv::MODEL] {
-                let report = report(&log, model);
+                let report = report(&log, &model);
                 if report.verdict == Verdict::Invalid {
                     let _case = Case(&log, &report);
                     assert_true(&log, &report);
@@ -234,7 +235,7 @@ fn a_key_that_is_gone_for_good_is_a_lost_write_in_each_model() {
     );
     for model in [models::register::MODEL, models::kv::MODEL] {
         assert_eq!(
-            report(&log, model).findings()[0].name,
+            report(&log, &model).findings()[0].name,
             "lost write",
             "{model}"
         );
@@ -275,12 +276,12 @@ fn a_read_of_a_failed_write_or_of_none_has_one_name_in_all_models() {
                 writeln!(log, r#"{{"process":0,"type":"{type_}","f":{op}}}"#).unwrap();
             }
             for model in names.split(' ').map(|it| it.parse::<Model>().unwrap()) {
-                let mut regular = Options::new(model);
+                let mut regular = Options::new(model.clone());
                 let level = "regular".parse().unwrap();
                 if model.takes_level(level) {
                     regular.set_level(level);
                 }
-                for options in [Options::new(model), regular] {
+                for options in [Options::new(model.clone()), regular] {
                     let findings = check(&read_text(&log), &options).findings();
                     assert_eq!(findings[0].kind, kind, "{model}: {findings:#?}");
                 }
@@ -294,7 +295,7 @@ fn an_acknowledged_write_is_named_before_one_that_timed_out() {
     let log = format!(
         "{HEADER}1,write,,1,0,10,timeout\n2,read,,1,20,30,ok\n3,write,,2,40,50,ok\n2,read,,2,60,70,ok\n2,read,,,80,90,ok\n"
     );
-    let reason = report(&log, models::register::MODEL).reason.unwrap();
+    let reason = report(&log, &models::register::MODEL).reason.unwrap();
     assert!(reason.contains("before write 2"), "{reason}");
 }
 
@@ -305,10 +306,13 @@ fn a_failed_cas_has_only_taken_effect_if_it_can_have_found_its_value() {
         ("1,write,,1,0,10,ok\n", "aborted read", None),
     ] {
         let log = format!("{HEADER}{first}1,cas,1,4,20,30,fail\n2,read,,4,40,50,ok\n");
-        let report = report(&log, models::register::MODEL);
+        let report = report(&log, &models::register::MODEL);
         assert_eq!(report.findings()[0].name, name);
         assert_eq!(
-            json!(report.details)["suggested_initial"]["value"].as_u64(),
+            report
+                .details
+                .suggested_initial
+                .and_then(|it| it.value.as_u64()),
             initial
         );
     }
@@ -322,7 +326,7 @@ fn a_write_is_only_lost_if_the_nodes_had_time_to_show_it() {
             end_ms + 10
         );
         assert_eq!(
-            report(&log, models::register::MODEL).findings()[0].name,
+            report(&log, &models::register::MODEL).findings()[0].name,
             name
         );
     }
@@ -332,7 +336,7 @@ fn a_write_is_only_lost_if_the_nodes_had_time_to_show_it() {
 fn the_proof_is_that_of_the_key_with_the_earliest_violation() {
     let log = "client,op,key,value,start_ms,end_ms\n1,write,a,1,0,10\n1,write,b,1,20,30\n1,read,b,,40,50\n1,read,a,,60,70\n";
     assert_eq!(
-        report(log, models::register::MODEL).details.key,
+        report(log, &models::register::MODEL).details.key,
         Some("b".into())
     );
 }

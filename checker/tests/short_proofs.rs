@@ -13,9 +13,9 @@ const OPERATIONS_MAX: usize = 10;
 /// and keeps all operations since.
 const EXEMPT: [&str; 3] = ["stats", "mutex", "lock"];
 
-fn plan(model: Model, wrong_answers: WrongAnswers, seed: u64) -> Plan {
+fn plan(model: &'static Model, wrong_answers: WrongAnswers, seed: u64) -> Plan {
     // A proof about a set may have to show that all operations of unknown outcome were used up.
-    let has_timeouts = seed % 2 == 1 && model != models::set::MODEL;
+    let has_timeouts = seed % 2 == 1 && *model != models::set::MODEL;
     Plan {
         model,
         operations: 1_000,
@@ -30,7 +30,7 @@ fn plan(model: Model, wrong_answers: WrongAnswers, seed: u64) -> Plan {
 fn report(plan: Plan) -> Report {
     check(
         &read_text(&services::jsonl(plan)),
-        &Options::new(plan.model),
+        &Options::new(plan.model.clone()),
     )
 }
 
@@ -53,7 +53,7 @@ fn seeds(default_rounds: u64) -> impl Iterator<Item = u64> + Clone {
 #[test]
 fn the_histories_of_correct_services_are_valid() {
     for seed in seeds(2) {
-        for &model in models::ALL {
+        for model in models::ALL {
             let plan = plan(model, WrongAnswers::None, seed);
             let report = report(plan);
             assert_eq!(
@@ -69,7 +69,7 @@ fn the_histories_of_correct_services_are_valid() {
 #[test]
 fn one_wrong_answer_has_a_short_proof() {
     let seeds = seeds(6);
-    for &model in models::ALL
+    for model in models::ALL
         .iter()
         .filter(|model| !EXEMPT.contains(&model.name()))
     {

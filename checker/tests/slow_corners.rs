@@ -6,14 +6,14 @@ use ordeal_checker::{Model, Options, Verdict, check, models};
 use serde_json::{Value, json};
 
 /// The number of operations in the proof that one client's calls are invalid.
-fn proof_length(model: Model, calls: impl Iterator<Item = (&'static str, Value, Value)>) -> usize {
+fn proof_length(model: &Model, calls: impl Iterator<Item = (&'static str, Value, Value)>) -> usize {
     let ops = calls.flat_map(|(f, argument, answer)| {
         [
             Op::new(0, Type::Invoke, f, argument),
             Op::new(0, Type::Ok, f, answer),
         ]
     });
-    let report = check(&ops.collect::<History>(), &Options::new(model));
+    let report = check(&ops.collect::<History>(), &Options::new(model.clone()));
     assert_eq!(report.verdict, Verdict::Invalid, "{:?}", report.reason);
     report.counterexample.len() / 2
 }
@@ -27,7 +27,7 @@ fn one_low_token_of_a_lease_takes_two_operations_to_prove() {
             ("release", token.clone(), token),
         ]
     });
-    assert_eq!(proof_length(models::lease::MODEL, calls), 2);
+    assert_eq!(proof_length(&models::lease::MODEL, calls), 2);
 }
 
 #[test]
@@ -39,7 +39,7 @@ fn one_stale_read_of_a_counter_takes_two_operations_to_prove() {
             ("read", Value::Null, json!(sum)),
         ]
     });
-    assert_eq!(proof_length(models::counter::MODEL, calls), 2);
+    assert_eq!(proof_length(&models::counter::MODEL, calls), 2);
 }
 
 #[test]

@@ -17,8 +17,8 @@ pub(crate) struct Entry<'a> {
     /// The row at which the operation had certainly taken effect: [`Call::OPEN`] unless it is
     /// known to have happened.
     pub(crate) ended: u32,
-    /// The row of the completion, whatever the outcome.
-    pub(crate) completed: Option<usize>,
+    /// The row of the completion, whatever the outcome, or [`Call::OPEN`].
+    pub(crate) completion: u32,
 }
 
 impl Entry<'_> {
@@ -30,10 +30,15 @@ impl Entry<'_> {
         self.outcome != Outcome::Fail
     }
 
+    /// The row of the completion, whatever the outcome.
+    pub(crate) fn completed(&self) -> Option<usize> {
+        (self.completion != Call::OPEN).then_some(self.completion as usize)
+    }
+
     /// The rows to show: the invocation, and the completion if the outcome or an answer is known.
     pub(crate) fn rows(&self) -> impl Iterator<Item = u32> + use<> {
         let completed = self
-            .completed
+            .completed()
             .filter(|_| self.outcome != Outcome::Info || self.ended != Call::OPEN);
         std::iter::once(self.invoked).chain(completed.map(|row| row as u32))
     }
@@ -64,8 +69,10 @@ pub(crate) fn entries(history: &History) -> Result<Vec<Entry<'_>>, String> {
             outcome,
             invoked: call.invoke,
             ended,
-            completed: call.completion(),
+            completion: call.complete,
         })
     };
-    Ok(calls.iter().filter_map(entry).collect())
+    let mut entries = Vec::with_capacity(calls.len());
+    entries.extend(calls.iter().filter_map(entry));
+    Ok(entries)
 }

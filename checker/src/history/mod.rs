@@ -13,6 +13,7 @@ mod error;
 mod files;
 pub(crate) mod formats;
 pub mod generate;
+mod json;
 pub(crate) mod mapping;
 mod op;
 pub(crate) mod operation;
@@ -35,9 +36,10 @@ pub use files::segments;
 pub use files::writer::{Writer, write};
 #[doc(hidden)]
 pub use formats::jsonl;
+pub(crate) use json::Json;
 #[doc(hidden)]
 pub use mapping::Mapping;
 pub(crate) use op::NODE_FIELDS;
 pub use op::{Op, Process, Type};
-pub(crate) use values::name;
 pub use values::{ValueId, Values};
+pub(crate) use values::{name, with_view};

@@ -13,6 +13,8 @@ use hashbrown::HashTable;
 use serde_json::Value;
 use smallvec::SmallVec;
 
+use super::json::Json;
+
 /// The id of a value of a history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ValueId(u32);
@@ -116,6 +118,15 @@ impl Values {
         }
     }
 
+    /// The id of a part of a value.
+    pub(super) fn intern_view(&mut self, view: Json) -> ValueId {
+        match view {
+            Json::Integer(integer) => self.integer(integer),
+            Json::NULL => ValueId::NULL,
+            Json::Text(text) => self.canonical(text),
+        }
+    }
+
     /// The id of a value given as canonical JSON text. It must not be null or a small integer.
     pub(crate) fn canonical(&mut self, text: &[u8]) -> ValueId {
         let tag = self.tag(text);
@@ -171,6 +182,24 @@ impl Values {
         self.tagged(self.tag(&text), &text)
     }
 
+    /// The id of a part of a value. None if it does not occur by itself.
+    pub(crate) fn find_view(&self, view: Json) -> Option<ValueId> {
+        match view {
+            Json::Integer(integer) => self.find(&integer.into()),
+            Json::NULL => Some(ValueId::NULL),
+            Json::Text(text) => self.tagged(self.tag(text), text),
+        }
+    }
+
+    /// A value, not yet parsed. That is far cheaper than [`Values::value`].
+    #[inline]
+    pub(crate) fn view(&self, id: ValueId) -> Json<'_> {
+        match id.small_integer() {
+            Some(integer) => Json::Integer(integer),
+            None => Json::new(self.stored(id.0)),
+        }
+    }
+
     fn stored(&self, id: u32) -> &[u8] {
         let id = id as usize;
         let start = if id == 0 { 0 } else { self.ends[id - 1] };
@@ -193,6 +222,11 @@ impl Values {
             Some(integer) => Cow::Owned(integer.to_string()),
             None => String::from_utf8_lossy(self.stored(id.0)),
         }
+    }
+
+    /// A string itself, or the JSON of any other value.
+    pub fn name(&self, id: ValueId) -> Cow<'_, str> {
+        self.view(id).name()
     }
 
     /// The canonical JSON text of a stored value. None for small integers.
@@ -261,6 +295,13 @@ pub(crate) fn name(value: Value) -> String {
         Value::String(name) => name,
         other => other.to_string(),
     }
+}
+
+/// Looks at a value that is in no history.
+pub(crate) fn with_view<T>(value: &Value, look: impl FnOnce(Json) -> T) -> T {
+    let mut text = Vec::new();
+    write_canonical(value, &mut text);
+    look(Json::new(&text))
 }
 
 /// Expands a stored partial hash to a full-width hash.

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::operation::is_read;
+use crate::history::Json;
 
 /// True if an answer names another argument. Answers of another kind, such as `"OK"` for a number,
 /// just confirm the operation.
@@ -44,13 +44,18 @@ pub(crate) fn kind(value: &Value) -> Option<&'static str> {
 
 /// True if the steps of a completion differ from those of its invocation. Only the answers of reads
 /// may be new.
-pub(crate) fn changes_steps(argument: &Value, answer: &Value) -> bool {
-    let (Some(argument), Some(answer)) = (argument.as_array(), answer.as_array()) else {
+pub(crate) fn changes_steps(argument: Json, answer: Json) -> bool {
+    if !argument.is_array() || !answer.is_array() {
         return false;
+    }
+    let is_same = |sent: Json, returned: Json| {
+        let is_read = || sent.at(0).as_str().is_some_and(|f| f.starts_with('r'));
+        let are_equal = |part: usize| sent.at(part) == returned.at(part);
+        sent == returned || (are_equal(0) && are_equal(1) && (is_read() || are_equal(2)))
     };
-    let is_same = |(argument, answer): (&Value, &Value)| {
-        let parts = if is_read(argument) { 0..2 } else { 0..3 };
-        parts.into_iter().all(|part| argument[part] == answer[part])
-    };
-    argument.len() != answer.len() || !argument.iter().zip(answer).all(is_same)
+    let mut returned = answer.items();
+    let are_all_same = argument
+        .items()
+        .all(|sent| returned.next().is_some_and(|it| is_same(sent, it)));
+    !are_all_same || returned.next().is_some()
 }

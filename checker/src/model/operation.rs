@@ -3,9 +3,15 @@
 //! This is data, so that one description serves the check itself, help texts, tables of
 //! documentation, and the validation of clients' answers.
 
+#![expect(
+    clippy::redundant_closure_for_method_calls,
+    reason = "the path of a method of `Json` has one fixed lifetime"
+)]
+
 use serde_json::Value;
 
 use super::answers::{Answers, Reading};
+use crate::history::{Json, with_view};
 
 /// An operation that a model understands.
 #[derive(Clone, Copy, Debug)]
@@ -58,7 +64,7 @@ pub struct Format {
     /// An example, as JSON.
     pub example: &'static str,
     /// The test for this format. None if every value is accepted.
-    accepts: Option<fn(&Value) -> bool>,
+    accepts: Option<fn(Json) -> bool>,
     content: Content,
 }
 
@@ -225,7 +231,7 @@ impl Format {
     pub(crate) const fn new(
         text: &'static str,
         example: &'static str,
-        accepts: fn(&Value) -> bool,
+        accepts: fn(Json) -> bool,
     ) -> Self {
         Format {
             accepts: Some(accepts),
@@ -254,6 +260,11 @@ impl Format {
 
     /// True if a value has this format.
     pub fn accepts(&self, value: &Value) -> bool {
+        self.accepts.is_none_or(|accepts| with_view(value, accepts))
+    }
+
+    /// Like [`Format::accepts`], for a value of a history.
+    pub(crate) fn accepts_view(&self, value: Json) -> bool {
         self.accepts.is_none_or(|accepts| accepts(value))
     }
 
@@ -304,14 +315,15 @@ pub(crate) fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
-pub(crate) fn is_list_of(value: &Value, is_element: impl Fn(&Value) -> bool) -> bool {
-    value.is_array() && list(value).iter().all(is_element)
+pub(crate) fn is_list_of(value: Json, is_element: impl Fn(Json) -> bool) -> bool {
+    value.is_array() && value.items().all(is_element)
 }
 
 /// True if a value is a list of `[function, key, value]`, with one of these functions each.
-pub(crate) fn is_transaction_of(value: &Value, functions: &[&str]) -> bool {
+pub(crate) fn is_transaction_of(value: Json, functions: &[&str]) -> bool {
     is_list_of(value, |step| {
-        list(step).len() == 3 && step[0].as_str().is_some_and(|f| functions.contains(&f))
+        step.as_tuple()
+            .is_some_and(|[f, _, _]| functions.iter().any(|known| f == *known))
     })
 }
 
@@ -337,14 +349,16 @@ pub(crate) const PURGE: Operation = Operation::new(&["purge"]).takes(NOTHING);
 const NOTHING: Format = Format::new(
     "no argument, and the name of an object in the field \"key\"",
     "null",
-    Value::is_null,
+    |value| value.is_null(),
 );
 
-pub(crate) const INTEGER: Format = Format::new("an integer of at most 64 bits", "3", Value::is_i64);
+pub(crate) const INTEGER: Format =
+    Format::new("an integer of at most 64 bits", "3", |value| value.is_i64());
 
-pub(crate) const BOOLEAN: Format = Format::new("true or false", "true", Value::is_boolean);
+pub(crate) const BOOLEAN: Format = Format::new("true or false", "true", |value| value.is_boolean());
 
-pub(crate) const LIST: Format = Format::new("a list", "[1, 2]", Value::is_array).of_elements();
+pub(crate) const LIST: Format =
+    Format::new("a list", "[1, 2]", |value| value.is_array()).of_elements();
 
 pub(crate) const LIST_OR_NULL: Format = Format::new("a list", "[1, 2]", |value| {
     value.is_array() || value.is_null()

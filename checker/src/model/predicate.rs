@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 use serde_json::Value;
 
 use super::operation::{is_list_of, list};
+use crate::history::Json;
 
 /// A key, in the order of ranges.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -159,15 +160,17 @@ fn is_same_type(one: &Key, other: &Key) -> bool {
 pub(crate) const STEPS: &str = r#"a list of ["w", key, value], ["r", key, value], ["insert", key, value], ["delete", key] and ["rp", predicate, rows]"#;
 
 /// True for a step of a transaction on registers.
-pub(crate) fn is_step(step: &Value) -> bool {
-    match (step[0].as_str(), list(step).len()) {
-        (Some("r" | "w" | "insert"), 3) | (Some("delete"), 2) => true,
-        (Some("delete"), 3) => step[2].is_null(),
-        (Some("rp"), 3) => {
-            let (rows, is_row) = (&step[2], |row: &Value| list(row).len() == 2);
-            let has_rows = rows.is_null() || rows.is_object() || is_list_of(rows, is_row);
-            has_rows && Predicate::parse(&step[1]).is_some()
-        }
-        _ => false,
+pub(crate) fn is_step(step: Json) -> bool {
+    if let Some([f, _]) = step.as_tuple() {
+        return f == "delete";
     }
+    let Some([f, subject, value]) = step.as_tuple() else {
+        return false;
+    };
+    if f == "rp" {
+        let is_row = |row: Json| row.as_tuple::<2>().is_some();
+        let has_rows = value.is_null() || value.is_object() || is_list_of(value, is_row);
+        return has_rows && Predicate::parse(&subject.to_value()).is_some();
+    }
+    f == "r" || f == "w" || f == "insert" || (f == "delete" && value.is_null())
 }

@@ -102,7 +102,8 @@ impl<'a> Survey<'a> {
             return (!names.is_empty()).then(|| (Part::Name, expected()));
         };
         let value = |id| self.history.values().value(id);
-        let rejects = |format: Format, id| !format.accepts_all() && !format.accepts(&value(id));
+        let view = |id| self.history.values().view(id);
+        let rejects = |format: Format, id| !format.accepts_view(view(id));
         let flaw = |part: Part, expected: &str| {
             let (name, id) = match part {
                 Part::Argument => ("argument", entry.argument),
@@ -132,14 +133,13 @@ impl<'a> Survey<'a> {
             return flaw(Part::Confirmation, expected);
         }
         if operation.is_confirmed && entry.answer != entry.argument {
-            let [sent, returned] = [entry.argument, entry.answer].map(value);
             let is_changed = if argument.has_steps() {
-                confirmation::changes_steps(&sent, &returned)
+                confirmation::changes_steps(view(entry.argument), view(entry.answer))
             } else {
-                confirmation::changes(&sent, &returned)
+                confirmation::changes(&value(entry.argument), &value(entry.answer))
             };
             if is_changed {
-                let expected = format!("to confirm {}", shortened(&sent));
+                let expected = format!("to confirm {}", shortened(&value(entry.argument)));
                 return flaw(Part::Confirmation, &expected);
             }
         }
@@ -205,7 +205,11 @@ pub(crate) fn independent_parts(history: &History, options: &Options) -> Option<
             .iter()
             .filter_map(|key| ends.get(key).copied())
             .min();
-        for row in entry.completed.into_iter().chain([entry.invoked as usize]) {
+        for row in entry
+            .completed()
+            .into_iter()
+            .chain([entry.invoked as usize])
+        {
             end_by_row[row] = end;
         }
     }

@@ -3,12 +3,14 @@
 //! Transfers are ignored: whatever their outcome, they preserve the total. Unless the total is
 //! given, it is the one that most reads have, so that the odd read is blamed.
 
+use std::borrow::Cow;
+
 use hashbrown::HashMap;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{Finding, Model, Operation, Setting};
 use crate::history::entry::Entry;
-use crate::history::{Extent, History};
+use crate::history::{Extent, History, Json};
 use crate::integer;
 use crate::model::operation::Format;
 pub use crate::model::options::Bank;
@@ -66,22 +68,20 @@ const TRANSFER: Format = Format::any(
 const BALANCES: Format = Format::new(
     "whole balances: an object by account, or a list",
     r#"{"alice": 70, "bob": 30}"#,
-    |value| balances(value).is_some(),
+    |value| {
+        let is_balance = |(_, it): (Json, Json)| it.is_null() || integer::from_json(it).is_some();
+        (value.is_object() || value.is_array()) && accounts(value).all(is_balance)
+    },
 );
 
 /// The accounts of a read with their balances. In a list, the index identifies the account.
-fn balances(value: &Value) -> Option<Vec<(String, Option<i128>)>> {
-    let balance = |name: String, value: &Value| {
-        let balance = integer::from_json(value);
-        (balance.is_some() || value.is_null()).then_some((name, balance))
-    };
-    if let Value::Object(accounts) = value {
-        let balances = accounts.iter().map(|(name, it)| balance(name.clone(), it));
-        return balances.collect();
-    }
-    let list = value.as_array()?.iter().enumerate();
-    list.map(|(at, it)| balance(at.to_string(), it)).collect()
+fn accounts(answer: Json<'_>) -> impl Iterator<Item = (Json<'_>, Json<'_>)> {
+    let listed = (0..).map(Json::Integer).zip(answer.items());
+    answer.fields().chain(listed)
 }
+
+/// The name of an account, and its balance unless that is null.
+type Balance<'a> = (Cow<'a, str>, Option<i128>);
 
 fn check(history: &History, options: &Options) -> Result<Report, String> {
     let mut report = check_keys(history, options, check_balances)?;
@@ -105,10 +105,11 @@ fn check(history: &History, options: &Options) -> Result<Report, String> {
 
 fn check_balances(tally: &mut Tally, entries: &[Entry]) {
     let rules = &tally.options.bank;
-    let mut accounts = rules.accounts.clone();
-    if let Some(accounts) = &mut accounts {
-        accounts.order_by(Clone::clone);
+    let mut expected = rules.accounts.clone();
+    if let Some(expected) = &mut expected {
+        expected.order_by(Clone::clone);
     }
+    let mut balances: Vec<Balance> = Vec::new();
     let mut totals: Vec<(i128, Entry)> = Vec::new();
     let (mut transfers, mut reads, mut changes) = (0, 0, 0);
     let mut first_answer = None;
@@ -117,13 +118,17 @@ fn check_balances(tally: &mut Tally, entries: &[Entry]) {
             transfers += 1;
             continue;
         }
-        let Some(mut balances) = balances(&tally.value(entry.answer)) else {
+        if !entry.is_ok() {
             continue;
-        };
+        }
         reads += 1;
         changes += u64::from(*first_answer.get_or_insert(entry.answer) != entry.answer);
-        balances.order_by(Clone::clone);
-        check_accounts(tally, *entry, &balances, accounts.as_deref());
+
+        let read = accounts(tally.view(entry.answer));
+        balances.clear();
+        balances.extend(read.map(|(name, balance)| (name.name(), integer::from_json(balance))));
+        balances.sort_unstable();
+        check_accounts(tally, *entry, &balances, expected.as_deref());
         let total: Option<i128> = balances.iter().map(|(_, balance)| *balance).sum();
         totals.extend(total.map(|total| (total, *entry)));
     }
@@ -137,11 +142,11 @@ fn check_balances(tally: &mut Tally, entries: &[Entry]) {
 fn check_accounts(
     tally: &mut Tally,
     read: Entry,
-    balances: &[(String, Option<i128>)],
+    balances: &[Balance],
     expected: Option<&[String]>,
 ) {
     for (account, balance) in balances {
-        if account == "null" && !expected.is_some_and(|it| it.contains(account)) {
+        if account == "null" && !expected.is_some_and(|it| it.iter().any(|name| name == account)) {
             tally.found("null-account", &[read], || json!({}));
         }
         match *balance {
@@ -155,7 +160,7 @@ fn check_accounts(
     }
     let names = balances.iter().map(|(name, _)| name);
     if let Some(expected) = expected.filter(|it| !names.clone().eq(it.iter())) {
-        let names: Vec<&String> = names.collect();
+        let names: Vec<_> = names.collect();
         let details = || json!({"accounts": names, "expected": expected});
         tally.found("wrong-accounts", &[read], details);
     }

@@ -75,7 +75,7 @@ impl<'a> Additions<'a> {
     /// The operations that returned a sum, in the order in which they ended.
     pub(super) fn reads(tally: &mut Tally, entries: &[Entry<'a>]) -> Vec<(Entry<'a>, i128)> {
         let is_read = |it: &&Entry| it.is_ok() && matches!(it.f, "read" | "add-and-get");
-        let sum = |read: &Entry<'a>| Some((*read, integer::from_json(&tally.value(read.answer))?));
+        let sum = |read: &Entry<'a>| Some((*read, integer::from_json(tally.view(read.answer))?));
         let mut reads: Vec<_> = entries.iter().filter(is_read).filter_map(sum).collect();
         reads.order_by_number(|(read, _)| read.ended);
         tally.count("reads", reads.len() as u64);

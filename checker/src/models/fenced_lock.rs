@@ -12,11 +12,11 @@
 //! out. After the protected resource has accepted a token it must refuse older ones.
 
 use hashbrown::{HashMap, HashSet};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{Finding, Model, Operation};
 use crate::history::entry::Entry;
-use crate::history::{Call, History, Outcome, Row, TimeUnit, ValueId, clock};
+use crate::history::{Call, History, Json, Outcome, Row, TimeUnit, ValueId, clock};
 use crate::model::operation::{Format, Refusal};
 use crate::model::options::Options;
 use crate::one_pass::{Tally, after_greatest, check_keys};
@@ -69,7 +69,7 @@ pub const MODEL: Model = Model {
 const TTL: Format = Format::new(
     "null, or an object with ttl_ms",
     r#"{"ttl_ms": 2000}"#,
-    |value| value.is_null() || value["ttl_ms"].is_u64(),
+    |value| value.is_null() || value.get("ttl_ms").as_u64().is_some(),
 );
 
 const TOKEN: Format = Format::new(
@@ -85,7 +85,14 @@ fn check(history: &History, options: &Options) -> Result<Report, String> {
             check_exclusion(tally, holds);
         })
     };
-    let has_ttl = |value| history.values().value(value)["ttl_ms"].is_u64();
+    let has_ttl = |value| {
+        history
+            .values()
+            .view(value)
+            .get("ttl_ms")
+            .as_u64()
+            .is_some()
+    };
     let has_leases = || history.rows().any(|op| has_ttl(op.value));
     if (history.timing.unit == TimeUnit::Guessed || has_no_times(history)) && has_leases() {
         let report = check_keys(history, options, |tally, it| drop(check_tokens(tally, it)))?;
@@ -140,8 +147,8 @@ fn has_no_times(history: &History) -> bool {
 }
 
 /// The token of an argument or answer.
-fn token_of(value: &Value) -> Option<i64> {
-    value.as_i64().or_else(|| value["token"].as_i64())
+fn token_of(value: Json) -> Option<i64> {
+    value.as_i64().or_else(|| value.get("token").as_i64())
 }
 
 /// A span in which a client holds the lock for certain.
@@ -171,7 +178,7 @@ impl<'a> Hold<'a> {
         };
         for request in requests {
             let has_ended = request.outcome != Outcome::Info
-                && request.completed < Some(acquire.invoked as usize);
+                && request.completed() < Some(acquire.invoked as usize);
             if !has_ended {
                 hold.add(request);
             }
@@ -262,12 +269,12 @@ fn check_tokens<'a>(tally: &mut Tally, entries: &[Entry<'a>]) -> Vec<Hold<'a>> {
 }
 
 fn token(tally: &Tally, id: ValueId) -> Option<i64> {
-    id.small_integer().or_else(|| token_of(&tally.value(id)))
+    token_of(tally.view(id))
 }
 
 /// The time to live that an operation requested. It defaults to that of the `acquire`.
 fn ttl_ms(tally: &Tally, entry: &Entry, acquire: &Entry) -> Option<u64> {
-    let ttl_of = |it: &Entry| tally.value(it.argument)["ttl_ms"].as_u64();
+    let ttl_of = |it: &Entry| tally.view(it.argument).get("ttl_ms").as_u64();
     ttl_of(entry).or_else(|| ttl_of(acquire))
 }
 

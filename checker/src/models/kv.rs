@@ -7,7 +7,7 @@ use super::{Model, Operation, Setting, etcd};
 use crate::history::{History, Process, Row, Type};
 use crate::linearizability;
 use crate::model::answers::{Answers, Reading};
-use crate::model::operation::{DELETE, Format, Refusal, list};
+use crate::model::operation::{DELETE, Format, Refusal};
 use crate::model::options::Options;
 use crate::objects::cell::Cell;
 use crate::objects::kv::{Kv, text};
@@ -77,7 +77,7 @@ const APPEND: &[Reading] = &[
 ];
 
 const CHANGE: Format = Format::new("[old, new]", r#"["a", "b"]"#, |value| {
-    list(value).len() == 2
+    value.as_tuple::<2>().is_some()
 });
 
 /// Strings that are compared and never appended to are registers.

@@ -30,5 +30,10 @@ pub const MODEL: Model = Model {
 const TOKEN: Format = Format::new(
     "a token: an integer from 0, or an object that has one as token",
     "17",
-    |value| value.is_u64() || value["token"].is_u64(),
+    |value| {
+        value
+            .as_u64()
+            .or_else(|| value.get("token").as_u64())
+            .is_some()
+    },
 );

@@ -5,11 +5,13 @@
 //! Groups may overlap.
 
 use hashbrown::HashMap;
-use serde_json::{Value, json};
+use serde_json::json;
+use smallvec::SmallVec;
 
 use super::{Finding, Model, Operation};
+use crate::history::Json;
 use crate::history::entry::Entry;
-use crate::model::operation::{Format, is_transaction_of, list};
+use crate::model::operation::{Format, is_transaction_of};
 use crate::one_pass::{Tally, check_keys};
 
 /// `txn` writes a key once, or reads a group of keys.
@@ -36,17 +38,19 @@ const STEPS: Format = Format::new(
 
 /// Two keys, the smaller number first, with a read that saw only the first and one that saw only
 /// the second.
-type Pairs<'a> = HashMap<(u32, u32), [Option<Entry<'a>>; 2]>;
+type Pairs<'a> = HashMap<(u32, u32), [Option<&'a Entry<'a>>; 2]>;
 
-/// The values that were written, with their keys.
-fn written(tally: &mut Tally, entries: &[Entry]) -> HashMap<Value, Value> {
+/// The function, the key and the value of each step.
+fn steps(transaction: Json<'_>) -> impl Iterator<Item = [Json<'_>; 3]> {
+    transaction.items().filter_map(Json::as_tuple)
+}
+
+/// The values that were written, by their keys.
+fn written<'a>(tally: &mut Tally<'a>, entries: &[Entry]) -> HashMap<Json<'a>, Json<'a>> {
     let mut written = HashMap::new();
     for entry in entries {
-        let steps = tally.value(entry.argument);
-        for step in list(&steps).iter().filter(|step| step[0] == "w") {
-            let value = written.entry(step[1].clone()).or_insert(step[2].clone());
-            if *value != step[2] {
-                let key = &step[1];
+        for [f, key, value] in steps(tally.view(entry.argument)) {
+            if f == "w" && *written.entry(key).or_insert(value) != value {
                 tally.unusable(|| {
                     format!("key {key} was written twice: expected one write of each key")
                 });
@@ -56,59 +60,48 @@ fn written(tally: &mut Tally, entries: &[Entry]) -> HashMap<Value, Value> {
     written
 }
 
-/// Before its write a key must be null. A read of another value would seem to have seen the write.
-fn check_initial_nulls(tally: &mut Tally, written: &HashMap<Value, Value>, steps: &[Value]) {
-    let was_written = |step: &&Value| {
-        let value = written.get(&step[1]);
-        step[2].is_null() || value.is_none_or(|value| *value == step[2])
-    };
-    if let Some(step) = steps.iter().find(|step| !was_written(step)) {
-        tally.unusable(|| {
-            let (key, value) = (&step[1], &step[2]);
-            format!(
-                "key {key} was read as {value}, which nobody wrote: expected null before its write"
-            )
-        });
-    }
-}
-
 fn check_forks(tally: &mut Tally, entries: &[Entry]) {
-    let mut numbers: HashMap<Value, u32> = HashMap::new();
-    let mut names: Vec<Value> = Vec::new();
-    let mut pairs = Pairs::new();
     let written = written(tally, entries);
+    let mut numbers: HashMap<Json, u32> = HashMap::new();
+    let mut names: Vec<Json> = Vec::new();
+    let mut pairs = Pairs::new();
     for entry in entries.iter().filter(|entry| entry.is_ok()) {
-        let Value::Array(steps) = tally.value(entry.answer) else {
-            continue;
-        };
-        if steps.iter().any(|step| step[0] != "r") {
+        let steps: SmallVec<[_; 4]> = steps(tally.view(entry.answer)).collect();
+        if steps.iter().any(|&[f, _, _]| f != "r") {
             continue;
         }
-        check_initial_nulls(tally, &written, &steps);
         tally.count("reads", 1);
-        let (mut seen, mut unseen) = (Vec::new(), Vec::new());
-        for step in &steps {
-            let key = *numbers.entry(step[1].clone()).or_insert_with_key(|key| {
-                names.push(key.clone());
+
+        let mut seen: SmallVec<[u32; 4]> = SmallVec::new();
+        let mut unseen = seen.clone();
+        for [_, key, value] in steps {
+            let number = *numbers.entry(key).or_insert_with(|| {
+                names.push(key);
                 names.len() as u32 - 1
             });
-            let side = if step[2].is_null() {
-                &mut unseen
-            } else {
-                &mut seen
-            };
-            side.push(key);
+            if value.is_null() {
+                unseen.push(number);
+                continue;
+            }
+            seen.push(number);
+            // A key that had a value before its write would seem to show that write.
+            if written.get(&key).is_some_and(|written| *written != value) {
+                tally.unusable(|| {
+                    format!("key {key} was read as {value}, which nobody wrote: expected null before its write")
+                });
+            }
         }
+
         for (&seen, &unseen) in seen.iter().flat_map(|s| unseen.iter().map(move |u| (s, u))) {
             let sides = pairs
                 .entry((seen.min(unseen), seen.max(unseen)))
                 .or_default();
             let own = usize::from(seen > unseen);
-            sides[own].get_or_insert(*entry);
+            sides[own].get_or_insert(entry);
             if let Some(other) = sides[1 - own] {
                 let details =
                     || json!({"one": names[seen as usize], "other": names[unseen as usize]});
-                tally.found("long-fork", &[*entry, other], details);
+                tally.found("long-fork", &[*entry, *other], details);
             }
         }
     }

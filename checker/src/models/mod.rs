@@ -175,7 +175,7 @@ impl FromStr for Model {
             // Knossos' name.
             None if name == "cas-register" => Ok(register::MODEL),
             None => {
-                let names: Vec<&str> = ALL.iter().map(|model| model.name()).collect();
+                let names: Vec<&str> = ALL.iter().map(Model::name).collect();
                 let names = names.join(", ");
                 Err(format!("unknown model {name:?}: must be one of {names}"))
             }

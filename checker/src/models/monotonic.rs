@@ -10,6 +10,12 @@
 //!
 //! A process ends with a write of unknown outcome, so such a write is ignored.
 
+#![expect(
+    clippy::redundant_closure_for_method_calls,
+    reason = "the path of a method of `Json` has one fixed lifetime"
+)]
+
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use hashbrown::HashMap;
@@ -18,7 +24,7 @@ use serde_json::{Value, json};
 use super::{Finding, Model, Operation};
 use crate::cycles;
 use crate::history::entry::Entry;
-use crate::history::{History, Process, name};
+use crate::history::{History, Json, Process};
 use crate::model::operation::Format;
 use crate::model::options::Options;
 use crate::one_pass::{Tally, after_greatest, check_keys};
@@ -67,18 +73,16 @@ pub const MODEL: Model = Model {
 const VALUES: Format = Format::new(
     "an integer of at most 64 bits, or an object of them by key",
     "3",
-    |value| value.is_i64() || is_snapshot(value, Value::is_i64),
+    |value| value.is_i64() || is_snapshot(value, |it| it.is_i64()),
 );
 
 const VALUES_OR_NULL: Format = Format::new(VALUES.text, "3", |value| {
-    let is_value = |it: &Value| it.is_i64() || it.is_null();
+    let is_value = |it: Json| it.is_i64() || it.is_null();
     is_value(value) || is_snapshot(value, is_value)
 });
 
-fn is_snapshot(value: &Value, is_value: fn(&Value) -> bool) -> bool {
-    value
-        .as_object()
-        .is_some_and(|it| it.values().all(is_value))
+fn is_snapshot(value: Json, is_value: fn(Json) -> bool) -> bool {
+    value.is_object() && value.fields().all(|(_, it)| is_value(it))
 }
 
 /// True if a read has a value that a counter does not start with.
@@ -111,23 +115,24 @@ type Number = Option<i64>;
 /// Checks each key by itself, and then the snapshots. `has_keys` is true if the operations may be
 /// about different keys.
 fn check_accesses(tally: &mut Tally, entries: &[Entry], has_keys: bool) {
-    let mut keys: BTreeMap<Option<String>, Vec<(Number, Entry)>> = BTreeMap::new();
+    let mut keys: BTreeMap<Option<Cow<str>>, Vec<(Number, Entry)>> = BTreeMap::new();
     let mut snapshots: Vec<Entry> = Vec::new();
     for &entry in entries.iter().filter(|it| it.f == "write" || it.is_ok()) {
         let id = match entry.f {
             "write" => entry.argument,
             _ => entry.answer,
         };
-        if let Value::Object(values) = tally.value(id) {
+        let values = tally.view(id);
+        if values.is_object() {
             snapshots.extend((entry.f == "read").then_some(entry));
-            for (key, value) in values {
-                let accesses = keys.entry(Some(key)).or_default();
+            for (key, value) in values.fields() {
+                let accesses = keys.entry(Some(key.name())).or_default();
                 accesses.push((value.as_i64(), entry));
             }
         } else {
-            let key = (has_keys && !entry.key.is_null()).then(|| name(tally.value(entry.key)));
+            let key = (has_keys && !entry.key.is_null()).then(|| tally.view(entry.key).name());
             let accesses = keys.entry(key).or_default();
-            accesses.push((tally.integer(id), entry));
+            accesses.push((values.as_i64(), entry));
         }
     }
     let object = tally.key.clone();
@@ -209,7 +214,7 @@ fn raise<'a>(kept: &mut Option<(i64, Entry<'a>)>, value: Number, by: Entry<'a>) 
 fn check_snapshots(
     tally: &mut Tally,
     snapshots: &[Entry],
-    keys: &BTreeMap<Option<String>, Vec<(Number, Entry)>>,
+    keys: &BTreeMap<Option<Cow<str>>, Vec<(Number, Entry)>>,
 ) {
     let number = |entry: &Entry| snapshots.binary_search_by_key(&entry.invoked, |it| it.invoked);
     // The nodes are the snapshots, and then one for each step of a key to its next value.

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::{Model, Operation, Setting, rw_register};
 use crate::budget::BudgetTracker;
-use crate::history::{History, Process, Type};
+use crate::history::{History, Json, Process, Type};
 use crate::linearizability;
 use crate::model::InitialHint;
 use crate::model::operation::{Format, is_transaction_of, list};
@@ -113,21 +113,26 @@ fn with_short_steps<'a>(history: &'a History, tracker: &BudgetTracker) -> Option
         {
             continue;
         }
-        let mut steps = history.value_at(row);
-        (op.f == "txn" && STEPS.accepts(&steps)).then_some(())?;
-        let mut has_long_name = false;
-        for step in steps.as_array_mut()? {
-            let Value::String(name) = step.get_mut(0)? else {
-                return None;
-            };
-            has_long_name |= name.len() > 1;
-            name.truncate(1);
+        let steps = history.values().view(op.value);
+        (op.f == "txn" && STEPS.accepts_view(steps)).then_some(())?;
+        if steps
+            .items()
+            .all(|step| step.at(0) == "r" || step.at(0) == "w")
+        {
+            continue;
         }
-        if has_long_name {
-            renamed
-                .get_or_insert_with(|| history.derived())
-                .replace_value(row, &steps);
-        }
+
+        let steps = steps
+            .items()
+            .filter_map(Json::as_tuple)
+            .map(|[f, key, value]| {
+                let f = if f == "r" || f == "read" { "r" } else { "w" };
+                format!(r#"["{f}",{key},{value}]"#)
+            });
+        let steps = format!("[{}]", steps.collect::<Vec<_>>().join(","));
+        let renamed = renamed.get_or_insert_with(|| history.derived());
+        let steps = renamed.values_mut().keep(steps.as_bytes());
+        renamed.set_value(row, steps);
     }
     Some(renamed.map_or(Cow::Borrowed(history), Cow::Owned))
 }

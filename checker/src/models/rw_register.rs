@@ -3,8 +3,6 @@
 //! A read identifies the write that it saw if each write of a key has a value of its own. See
 //! [`transactions`].
 
-use serde_json::Value;
-
 use super::{Model, Operation, Setting};
 use crate::model::operation::{ANY, Format, is_list_of};
 use crate::model::{InitialHint, predicate};
@@ -32,4 +30,6 @@ const STEPS: Format = Format::new(
     |value| is_list_of(value, predicate::is_step),
 );
 
-const VALUES: Format = Format::new("the value of each key", r#"{"x": 1}"#, Value::is_object);
+const VALUES: Format = Format::new("the value of each key", r#"{"x": 1}"#, |value| {
+    value.is_object()
+});

@@ -25,7 +25,7 @@ use super::replicas::{Replica, node_of, replica_name, replicas, rivals};
 use super::{Finding, Model, Operation};
 use crate::history::entry::Entry;
 use crate::history::{Call, ValueId};
-use crate::model::operation::{ANY, LIST_OR_NULL, list};
+use crate::model::operation::{ANY, LIST_OR_NULL};
 use crate::one_pass::{ABORTED_READ, Tally, check_keys};
 use crate::report::Report;
 
@@ -194,8 +194,8 @@ fn elements<'a>(tally: &mut Tally, entries: &[Entry<'a>], reads: &[Entry]) -> Ve
         }
     }
     for (number, &read) in (0..).zip(reads) {
-        for value in list(&tally.value(read.answer)) {
-            let id = tally.history.values().find(value);
+        for value in tally.view(read.answer).items() {
+            let id = tally.history.values().find_view(value);
             let place = id.and_then(|id| places.get(&id));
             let element = place.map(|&place| &mut elements[place]);
             let details = || json!({"element": value});

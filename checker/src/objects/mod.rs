@@ -57,7 +57,7 @@ impl<'a> Observed<'a> {
             outcome: entry.outcome,
             argument: history.values().value(entry.argument),
             answer: history.values().value(entry.answer),
-            error: entry.completed.and_then(|row| history.error(row)),
+            error: entry.completed().and_then(|row| history.error(row)),
         }
     }
 

@@ -10,7 +10,6 @@ use serde_json::Value;
 
 use super::{Effect, Observed, Specification, allocated};
 use crate::history::Outcome;
-use crate::integer;
 
 /// The element that is taken first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -171,7 +170,8 @@ fn compare_numbers(left: &Value, right: &Value) -> Ordering {
         let by_fraction = || 0.0_f64.total_cmp(&(float.fract() + 0.0));
         integer.cmp(&(float as i128)).then_with(by_fraction)
     };
-    match (integer::from_json(left), integer::from_json(right)) {
+    let integer = |number: &Value| number.as_number()?.as_i128();
+    match (integer(left), integer(right)) {
         (Some(left), Some(right)) => left.cmp(&right),
         (Some(left), None) => compare_mixed(left, float(right)),
         (None, Some(right)) => compare_mixed(right, float(left)).reverse(),

@@ -134,7 +134,7 @@ fn reads_collections(history: &History) -> bool {
 fn is_of_transactions(history: &History) -> bool {
     let first = history.rows().find(|op| op.process != Process::Nemesis);
     first.is_some_and(|op| {
-        let value = history.values().value(op.value);
-        is_transaction_of(&value, &["r", "w", "append"]) && value.get(0).is_some()
+        let value = history.values().view(op.value);
+        is_transaction_of(value, &["r", "w", "append"]) && value.items().next().is_some()
     })
 }

@@ -128,12 +128,12 @@ fn check_built_in(history: &History, options: &Options) -> Report {
 /// what its operations mean.
 fn check_custom(history: &History, options: &Options) -> Report {
     let model = &options.model;
-    let (history, _) = conventions::apply(&model, history);
+    let (history, _) = conventions::apply(model, history);
     let mut options = options.clone();
     options.by_key &= !model.spans_keys;
     let report = check_model(&history, &options);
     let mut report = report.unwrap_or_else(|reason| Report::unknown(model.name(), reason));
-    evidence::require(&model, &history, &Value::Null, &mut report);
+    evidence::require(model, &history, &Value::Null, &mut report);
     if history.origin().is_free_form {
         report = key_field::settle(&history, &options, report);
     }
@@ -186,7 +186,7 @@ fn check_completed(history: &History, unknown_argument: Option<u32>, options: &O
     if history.extent != Extent::Whole {
         return report;
     }
-    evidence::require(&model, history, &options().initial, &mut report);
+    evidence::require(model, history, &options().initial, &mut report);
     let report = key_field::settle(history, &options(), report);
     initial::suggest(history, &options(), report)
 }
@@ -197,16 +197,16 @@ fn check_strictly(history: &History, options: &Options) -> Report {
     let report = check_model(history, options);
     let is_checked = report.is_ok();
     let mut report = report.unwrap_or_else(|reason| Report::unknown(model.name(), reason));
-    let may_be_foreign = !is_checked || may_not_understand(&model, history);
+    let may_be_foreign = !is_checked || may_not_understand(model, history);
     if may_be_foreign
         && report.not_understood.is_empty()
         && let Ok(survey) = Survey::of(history, model)
     {
         report = survey.apply(report);
     }
-    let misread = misread::nothing_written(&model, history).or_else(|| {
+    let misread = misread::nothing_written(model, history).or_else(|| {
         let is_invalid = report.verdict == Verdict::Invalid;
-        is_invalid.then(|| misread::false_alarm(&model, history, &options.initial))?
+        is_invalid.then(|| misread::false_alarm(model, history, &options.initial))?
     });
     match misread {
         Some(reason) => reason.withdraw(report),

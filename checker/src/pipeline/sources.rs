@@ -55,7 +55,7 @@ fn lines(history: &History, report: &Report) -> Vec<Place> {
             Place {
                 op,
                 file: file.map(str::to_owned),
-                line: line.into(),
+                line,
             },
         ))
     };

@@ -24,7 +24,7 @@ pub(super) fn fields<'a>(case: &Case<'a, '_>) -> Option<Ambiguity<'a>> {
     let is_open = !report.details.questions.is_empty() || !report.details.possible_keys.is_empty();
     let can_check = is_decided(report);
     let fields = history.unexplained_fields();
-    let readings = fields.filter_map(move |field| reading(history, &model, field, can_check));
+    let readings = fields.filter_map(move |field| reading(history, model, field, can_check));
     (history.origin().is_free_form && (can_check || is_open)).then(|| Ambiguity::of(readings))
 }
 

@@ -250,7 +250,7 @@ impl Details {
         }
         match (&mut self.certificate, new.certificate) {
             (Some(Certificate::Linearizations(known)), Some(Certificate::Linearizations(new))) => {
-                known.extend(new)
+                known.extend(new);
             }
             (none @ None, new) => *none = new,
             // Transactions span keys, so their histories are not split.

@@ -24,13 +24,13 @@ use serde_json::{Value, json};
 use crate::references::etcd;
 use crate::references::simulation::{self, Call, draw_outcome};
 
-pub(super) fn templates(model: Model, with_rare: bool) -> Vec<&'static str> {
+pub(super) fn templates(model: &Model, with_rare: bool) -> Vec<&'static str> {
     let mut lines = include_str!("operations.txt")
         .lines()
         .filter_map(|it| it.split_once(" | "));
     let (_, all) = lines
         .find(|it| it.0.split(' ').any(|name| name == model.name()))
-        .expect(model.name());
+        .unwrap_or_else(|| panic!("no operations of {}", model.name()));
     all.split(" + ")
         .take(1 + usize::from(with_rare))
         .flat_map(|it| it.split("; "))
@@ -173,7 +173,7 @@ fn ask_etcd(call: &mut Call, store: &mut etcd::Store, rng: &mut ChaCha8Rng) {
 
 /// Random answers are nearly always wrong. So in most histories, a call is drawn again if the checker rejects it.
 /// The others do not depend on the checker.
-pub(super) fn draw(model: Model, rng: &mut ChaCha8Rng) -> Vec<Call> {
+pub(super) fn draw(model: &Model, rng: &mut ChaCha8Rng) -> Vec<Call> {
     let has_keys = !model.spans_keys && rng.random_bool(0.3);
     let mut calls = schedule(
         &if has_keys {
@@ -191,7 +191,7 @@ pub(super) fn draw(model: Model, rng: &mut ChaCha8Rng) -> Vec<Call> {
     };
     let options = Options {
         explain: false,
-        ..Options::new(model)
+        ..Options::new(model.clone())
     };
     let care = *[0.0, 0.7, 1.0].choose(rng).unwrap();
     let mut store = (1, [].into());

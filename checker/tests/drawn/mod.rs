@@ -29,9 +29,11 @@ pub(crate) fn histories() -> u64 {
 const RARE: [u64; 5] = [477, 761, 873, 1131, 14_402_247_572_497_564_804];
 
 /// Runs a property on each history of each model, and reports the first failure of each model.
-fn for_all(mut property: impl FnMut(Model, &[Call], &mut ChaCha8Rng) -> Result<(), String> + Send) {
+fn for_all(
+    mut property: impl FnMut(&Model, &[Call], &mut ChaCha8Rng) -> Result<(), String> + Send,
+) {
     let seed = seed();
-    let first_failure = |&model: &Model| {
+    let first_failure = |model: &Model| {
         (0..histories()).chain(RARE).find_map(|round| {
             let rng = &mut ChaCha8Rng::seed_from_u64(seed.wrapping_add(round));
             let calls = draw(model, rng);
@@ -45,15 +47,15 @@ fn for_all(mut property: impl FnMut(Model, &[Call], &mut ChaCha8Rng) -> Result<(
 }
 
 /// The options for each level of a model. The first, which has no name, is its default.
-fn levels(model: Model) -> Vec<(&'static str, Options)> {
+fn levels(model: &Model) -> Vec<(&'static str, Options)> {
     let named = NamedLevel::all()
         .filter(|it| model.takes_level(*it))
         .map(|level| {
-            let mut options = Options::new(model);
+            let mut options = Options::new(model.clone());
             options.set_level(level);
             (level.name(), options)
         });
-    [("", Options::new(model))]
+    [("", Options::new(model.clone()))]
         .into_iter()
         .chain(named)
         .collect()
@@ -75,8 +77,8 @@ fn verdict(report: &Report) -> Result<Verdict, String> {
 }
 
 /// Whether a level holds, if a reference can tell.
-fn reference(model: Model, level: &str, calls: &[Call]) -> Option<bool> {
-    if let Some((.., definition)) = CASES.iter().find(|it| it.0 == model) {
+fn reference(model: &Model, level: &str, calls: &[Call]) -> Option<bool> {
+    if let Some((.., definition)) = CASES.iter().find(|it| it.0 == *model) {
         let is_known = calls
             .iter()
             .all(|it| it.key.is_null() && !matches!(it.f, "dec" | "add-and-get"));
@@ -104,7 +106,7 @@ fn reference(model: Model, level: &str, calls: &[Call]) -> Option<bool> {
 #[test]
 fn every_operation_of_every_model_is_drawn() {
     for model in models::ALL {
-        let names: Vec<&str> = templates(*model, true)
+        let names: Vec<&str> = templates(model, true)
             .iter()
             .filter_map(|it| it.split(' ').next())
             .collect();
@@ -122,10 +124,10 @@ fn every_operation_of_every_model_is_drawn() {
 /// does not become invalid if its failures are only known as timeouts.
 #[test]
 fn no_model_gives_a_wrong_verdict_at_any_level() {
-    let mut counts: BTreeMap<(&str, &str), [u64; 3]> = BTreeMap::new();
+    let mut counts: BTreeMap<(String, &str), [u64; 3]> = BTreeMap::new();
     for_all(|model, calls, rng| {
         // The definitions of these models know no nodes.
-        let history = if CASES.iter().any(|it| it.0 == model) {
+        let history = if CASES.iter().any(|it| it.0 == *model) {
             simulation::history
         } else {
             history
@@ -134,7 +136,7 @@ fn no_model_gives_a_wrong_verdict_at_any_level() {
         for (level, options) in &levels {
             let report = check(&recorded, options);
             let found = verdict(&report).map_err(|why| format!("{level}: {why}"))?;
-            counts.entry((model.name(), level)).or_default()[found as usize] += 1;
+            counts.entry((model.to_string(), level)).or_default()[found as usize] += 1;
             if found != Verdict::Unknown
                 && reference(model, level, calls) == Some(found == Verdict::Invalid)
             {
@@ -239,7 +241,7 @@ fn a_history_keeps_its_verdict_however_it_is_written() {
         };
         let may_differ = match (expected, found) {
             (Verdict::Invalid, Verdict::Unknown)
-                if is_asked_as_number(&json!(report.details)["questions"][0]) =>
+                if is_asked_as_number(&serde_json::json!(report.details)["questions"][0]) =>
             {
                 true
             }
@@ -276,7 +278,7 @@ fn the_reason_nearly_always_names_the_answer_that_ends_the_shortest_invalid_pref
         let recorded = history(calls);
         let report = check(
             &recorded,
-            &Options::new(model.with_answers(models::Answers::Existed)),
+            &Options::new(model.clone().with_answers(models::Answers::Existed)),
         );
         // A lost or missing write is named after the reads up to the end.
         if report.verdict != Verdict::Invalid

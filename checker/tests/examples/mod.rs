@@ -116,9 +116,9 @@ fn run(examples: &str) {
             Verdict::Valid => report.violations().next().is_none(),
             Verdict::Unknown => report.reason.is_some() && report.counterexample.is_empty(),
             Verdict::Invalid => {
-                let confirmed = report.details.get("confirmed_by_second_engine");
+                let confirmed = report.details.confirmed_by_second_engine;
                 report.explanation.is_empty() != current.explain
-                    && confirmed.is_none_or(|it| it == true)
+                    && confirmed != Some(false)
                     && report.violations().next() == report.anomalies.first()
             }
         };

@@ -151,7 +151,8 @@ fn a_proof_has_the_lines_of_its_file() {
         (format!("started\n{jepsen}"), [2, 3, 4, 5]),
     ] {
         let report = check(&crate::read_text(&text), &Options::default());
-        let lines = json!(report.details)["lines"].as_array().expect(&text);
+        let details = serde_json::json!(report.details);
+        let lines = details["lines"].as_array().expect(&text);
         assert_eq!(
             lines
                 .iter()

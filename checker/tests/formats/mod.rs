@@ -141,7 +141,7 @@ fn every_format_has_a_valid_sample_and_an_invalid_one() {
         (dbcop.as_str(), rw_register::MODEL, dbcop_read),
     ];
     for (sample, model, (part, replacement)) in samples {
-        let mut options = Options::new(model);
+        let mut options = Options::new(model.clone());
         options.transactions.level = Level::Serializable;
         let verdict = |text: &str| check(&read_text(text), &options).verdict;
         assert_eq!(verdict(sample), Verdict::Valid, "{sample}");

@@ -14,8 +14,8 @@ use crate::random::{rounds, seed};
 
 /// Checks the history up to each of these ops, and asserts that it stays invalid once it was.
 /// Returns whether it was invalid.
-fn stays_invalid(ops: &[Op], model: Model, ends: impl Iterator<Item = usize>) -> bool {
-    let mut options = Options::new(model);
+fn stays_invalid(ops: &[Op], model: &Model, ends: impl Iterator<Item = usize>) -> bool {
+    let mut options = Options::new(model.clone());
     options.explain = false;
     let mut invalid_at = None;
     for end in ends {
@@ -67,7 +67,7 @@ fn an_invalid_prefix_of_an_object_stays_invalid() {
                     ops[one].type_ = Type::Fail;
                 }
             }
-            invalid += u64::from(stays_invalid(&ops, model, 1..=ops.len()));
+            invalid += u64::from(stays_invalid(&ops, &model, 1..=ops.len()));
         }
         assert!(
             invalid > rounds / 20,
@@ -84,7 +84,7 @@ fn an_invalid_prefix_of_transactions_stays_invalid() {
             let recipe = planted(plant, object, 60, seed);
             let ops: Vec<Op> = generate(&recipe).ops().collect();
             let ends = (1..=ops.len()).step_by(7).chain([ops.len()]);
-            assert!(stays_invalid(&ops, model, ends), "{model}: {plant}");
+            assert!(stays_invalid(&ops, &model, ends), "{model}: {plant}");
         }
     }
 }

@@ -20,7 +20,7 @@ fn check_recipe(recipe: &Recipe, level: Level) -> Report {
     } else {
         rw_register::MODEL
     };
-    let mut options = Options::new(model);
+    let mut options = Options::new(model.clone());
     options.transactions.level = level;
     check(&generate(recipe), &options)
 }

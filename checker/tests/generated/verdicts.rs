@@ -25,8 +25,8 @@ fn small(object: Object, seed: u64) -> Recipe {
     }
 }
 
-fn certified(history: &History, model: Model) -> Report {
-    let mut options = Options::new(model);
+fn certified(history: &History, model: &Model) -> Report {
+    let mut options = Options::new(model.clone());
     options.certify = true;
     check(history, &options)
 }
@@ -156,7 +156,7 @@ fn a_valid_verdict_comes_with_a_linearization_of_each_key() {
                 ..small(object, seed)
             };
             let history = generate(&recipe);
-            let report = certified(&history, model);
+            let report = certified(&history, &model);
             assert_eq!(
                 report.verdict,
                 Verdict::Valid,
@@ -164,9 +164,8 @@ fn a_valid_verdict_comes_with_a_linearization_of_each_key() {
                 report.reason
             );
             let ops: Vec<Op> = history.ops().collect();
-            let orders = json!(report.details)["certificate"]
-                .as_array()
-                .expect("it was asked for");
+            let details = json!(report.details);
+            let orders = details["certificate"].as_array().expect("it was asked for");
             assert_eq!(orders.len() as u64, report.figures.keys, "{recipe:?}");
             for order in orders {
                 let places = order["linearization"].as_array().expect("an order");
@@ -190,7 +189,7 @@ fn a_counterexample_is_invalid_by_itself() {
                 anomaly: Some(Anomaly::Phantom),
                 ..small(object, seed)
             };
-            let report = certified(&generate(&recipe), model);
+            let report = certified(&generate(&recipe), &model);
             assert_eq!(
                 report.verdict,
                 Verdict::Invalid,
@@ -201,7 +200,7 @@ fn a_counterexample_is_invalid_by_itself() {
             assert_eq!(*confirmed, json!(true), "{recipe:?}");
             let alone: History = report.counterexample.iter().cloned().collect();
             assert_eq!(
-                check(&alone, &Options::new(model)).verdict,
+                check(&alone, &Options::new(model.clone())).verdict,
                 Verdict::Invalid
             );
         }
@@ -279,7 +278,7 @@ fn revisions_help_if_they_are_right_and_do_no_harm_if_they_are_wrong() {
         );
         push(Op::new(100 + client, Type::Ok, "read", sum), revision);
     }
-    let report = |ops: &[Op]| certified(&ops.iter().cloned().collect(), counter::MODEL);
+    let report = |ops: &[Op]| certified(&ops.iter().cloned().collect(), &counter::MODEL);
     let with_revisions = report(&ops);
     assert_eq!(with_revisions.verdict, Verdict::Valid);
     let order = &json!(with_revisions.details)["certificate"][0]["linearization"];

@@ -60,7 +60,7 @@ fn has_answered_writes(calls: &[Call]) -> bool {
 }
 
 /// Compares the verdicts and the names of the anomalies.
-fn compare(model: Model, simulation: fn() -> Simulation, reference: fn(&[Call]) -> Expected) {
+fn compare(model: &Model, simulation: fn() -> Simulation, reference: fn(&[Call]) -> Expected) {
     let (seed, rounds) = (seed(), rounds(5_000));
     let mut verdicts = [0_u64; 3];
     for round in 0..rounds {
@@ -69,19 +69,19 @@ fn compare(model: Model, simulation: fn() -> Simulation, reference: fn(&[Call]) 
         if has_answered_writes(&calls) {
             continue;
         }
-        let mut options = Options::new(model);
+        let mut options = Options::new(model.clone());
         options.bank.negative_balances = true;
         let report = check(&history(&calls), &options);
         let found = report.anomalies.iter().map(|found| found.name.as_str());
         let found: BTreeSet<&str> = found.collect();
         let mut expected = reference(&calls);
-        if expected.not_understood && model == total_queue::MODEL {
+        if expected.not_understood && *model == total_queue::MODEL {
             // A malformed answer hides no violation, but a changed argument may excuse later ones.
             expected
                 .found
                 .retain(|name| !["lost", "forgiven"].contains(name) && found.contains(name));
         }
-        if model == total_queue::MODEL && expected.found.contains("duplicated") {
+        if *model == total_queue::MODEL && expected.found.contains("duplicated") {
             // If only one of two deliveries followed a purge, either one can be called the duplicate.
             expected
                 .found
@@ -107,6 +107,6 @@ fn compare(model: Model, simulation: fn() -> Simulation, reference: fn(&[Call]) 
 fn all_checks_agree_with_their_definitions() {
     for (model, simulation, reference) in CASES {
         println!("{model}");
-        compare(model, simulation, reference);
+        compare(&model, simulation, reference);
     }
 }

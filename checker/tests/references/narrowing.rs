@@ -20,8 +20,8 @@ fn call(process: u32, f: &str, value: &Value, outcome: Type, ticks: [u64; 2]) ->
     })
 }
 
-fn uncertain(model: Model, ticks_by_second: &[u64]) -> Options {
-    let mut options = Options::new(model);
+fn uncertain(model: &Model, ticks_by_second: &[u64]) -> Options {
+    let mut options = Options::new(model.clone());
     options.explain = false;
     options.uncertainty = Some(Uncertainty {
         by_second_ns: ticks_by_second.iter().map(|it| it * TICK_NS).collect(),
@@ -106,7 +106,7 @@ fn a_verdict_holds_for_the_real_times_whatever_the_offsets() {
                 }
             }
         }
-        let mut options = uncertain(models::register::MODEL, &bounds);
+        let mut options = uncertain(&models::register::MODEL, &bounds);
         options.initial = json!(0);
         let is_valid = is_linearizable(&real.iter().collect::<Vec<_>>(), [&options.initial; 2]);
         let got = check(&history(&recorded), &options).verdict;
@@ -134,7 +134,7 @@ fn a_short_operation_passes_only_if_no_other_is_near() {
             call(0, "write", &json!(1), Type::Ok, [10, 16]),
             call(1, "read", &json!(1), outcome, ticks),
         ];
-        let options = uncertain(models::register::MODEL, bounds);
+        let options = uncertain(&models::register::MODEL, bounds);
         assert_eq!(verdict(&calls, &options), expected, "{ticks:?} {bounds:?}");
     }
 }
@@ -146,7 +146,7 @@ fn only_levels_with_real_time_depend_on_the_uncertainty() {
         call(1, "txn", &json!([["r", "k", []]]), Type::Ok, [20, 40]),
         call(1, "txn", &json!([["r", "k", [1]]]), Type::Ok, [50, 70]),
     ];
-    let mut options = uncertain(models::list_append::MODEL, &[5]);
+    let mut options = uncertain(&models::list_append::MODEL, &[5]);
     assert_eq!(verdict(&calls, &options), Verdict::Unknown);
     options.transactions.level = Level::StrongSessionSerializable;
     assert_eq!(verdict(&calls, &options), Verdict::Valid);
@@ -177,7 +177,7 @@ fn a_check_from_disk_uses_the_uncertainty_of_each_second() {
     for (bound, expected) in [(0, Verdict::Valid), (5, Verdict::Unknown)] {
         let mut bounds = [0; 1_000];
         bounds[700] = bound;
-        let mut options = uncertain(models::register::MODEL, &bounds);
+        let mut options = uncertain(&models::register::MODEL, &bounds);
         options.initial = json!(0);
         let report = from_disk(&mut bytes.as_slice(), options, 100_000);
         assert_eq!(report.verdict, expected, "{report:?}");

@@ -14,7 +14,7 @@ use crate::random::{rounds, seed};
 fn final_findings_remain() {
     let (seed, rounds) = (seed(), rounds(6_000));
     for (model, simulation, _) in CASES {
-        let options = Options::new(model);
+        let options = Options::new(model.clone());
         let mut final_ones = 0;
         for round in 0..rounds {
             let mut rng = ChaCha8Rng::seed_from_u64(seed.wrapping_add(round));

@@ -134,7 +134,7 @@ fn violations_are_real_and_none_is_missed_if_all_outcomes_are_known() {
         }
         let possible: Vec<&Call> = calls.iter().filter(|it| it.may_have_happened()).collect();
         for (model, may_skip) in [(watch::MODEL, false), (watch::LATEST, true)] {
-            let report = check(&history(&calls), &Options::new(model));
+            let report = check(&history(&calls), &Options::new(model.clone()));
             let is_invalid = report.verdict == Verdict::Invalid;
             let is_possible = Server::default().explains(&possible, may_skip);
             assert!(

@@ -15,7 +15,7 @@ const STALE_VERSIONS: usize = 30;
 /// The history to simulate.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Plan {
-    pub(crate) model: Model,
+    pub(crate) model: &'static Model,
     pub(crate) operations: usize,
     pub(crate) clients: usize,
     pub(crate) keys: usize,

@@ -114,9 +114,8 @@ fn the_lines_that_a_report_offers_lead_to_both_verdicts() {
         "op,value,result,start,end\nwrite,1,,1,2\nread,,1,3,4\ndelete,,true,5,6\ndelete,,true,7,8\n",
     ] {
         let report = report(&[("log".into(), log.into())], &parsed(&json!({})));
-        let lines = json!(report.details)["mapping_lines"]
-            .as_array()
-            .expect(log);
+        let details = json!(report.details);
+        let lines = details["mapping_lines"].as_array().expect(log);
         let verdicts: Vec<_> = lines.iter().map(|line| verdict(log, line)).collect();
         assert!(
             verdicts.contains(&Valid) && verdicts.contains(&Invalid),

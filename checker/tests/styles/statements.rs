@@ -416,7 +416,7 @@ fn a_delete_may_count_the_keys_that_existed() {
     let model = ordeal_checker::models::register::MODEL.with_answers(Answers::Existed);
     let verdicts = [0, 1].map(|last| {
         let log = format!("op,input,output,start,end\nwrite,5,,1,2\ndelete,,1,3,4\ndelete,,{last},5,6\nread,,,7,8\nwrite,6,,9,10\nread,,6,11,12\n");
-        ordeal_checker::check(&crate::read_text(&log), &ordeal_checker::Options::new(model)).verdict
+        ordeal_checker::check(&crate::read_text(&log), &ordeal_checker::Options::new(model.clone())).verdict
     });
     assert_eq!(verdicts, [Valid, Invalid]);
 }

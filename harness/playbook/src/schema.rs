@@ -14,7 +14,10 @@ use super::matrix::Matrix;
 
 pub fn playbook() -> Value {
     let mut schema = schemars::schema_for!(Playbook);
-    let models: Vec<&str> = models::ALL.iter().map(|model| model.name()).collect();
+    let models: Vec<&str> = models::ALL
+        .iter()
+        .map(ordeal_checker::Model::name)
+        .collect();
     let path = json!({"type": "string", "pattern": "[./]"});
     restrict(
         &mut schema,

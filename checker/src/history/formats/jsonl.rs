@@ -252,6 +252,20 @@ impl Header {
     }
 }
 
+/// The ordinary lines at the beginning of a text, and their length. Their ops are exactly as recorded.
+pub fn scan_lines(text: &[u8]) -> (History, usize) {
+    let mut history = History::new();
+    let mut scratch = Vec::new();
+    let mut length = 0;
+    for end in memchr::memchr_iter(b'\n', text) {
+        if scan_line(&text[length..end], None, &mut history, &mut scratch).is_none() {
+            break;
+        }
+        length = end + 1;
+    }
+    (history, length)
+}
+
 /// Reads an ordinary line into the columns, and returns true if it has a time. Returns None, without a
 /// change, for any other line. `next` is the index and the time of an op that has none.
 pub(super) fn scan_line(

@@ -7,7 +7,7 @@
 use std::io::{BufRead, Read};
 
 use super::fields::Records;
-use super::jsonl::{Reader, scan_line};
+use super::jsonl::{Reader, scan_lines};
 use super::pieces::{self, PIECE_BYTES};
 use crate::history::{History, Mapping, ReadError};
 
@@ -67,7 +67,7 @@ fn read(
     history: &mut History,
 ) -> Result<(), ReadError> {
     // The first piece may continue a line.
-    pieces::read(bytes, piece_bytes, scan, |mut rest, scanned| {
+    pieces::read(bytes, piece_bytes, scan_lines, |mut rest, scanned| {
         if let Some((part, length)) = scanned
             && history.append(&part).is_some()
         {
@@ -79,18 +79,6 @@ fn read(
         }
         Ok(())
     })
-}
-
-/// The ordinary lines at the beginning of a piece, and their length.
-fn scan(piece: &[u8]) -> (History, usize) {
-    let (mut history, mut scratch, mut length) = (History::new(), Vec::new(), 0);
-    for end in memchr::memchr_iter(b'\n', piece) {
-        if scan_line(&piece[length..end], None, &mut history, &mut scratch).is_none() {
-            break;
-        }
-        length = end + 1;
-    }
-    (history, length)
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! Jepsen's independent tuples: values of the form `[key value]`.
 
-use serde_json::Value;
-
+use crate::history::json::Json;
 use crate::history::{History, Process, Row, Subject, Type};
 
 /// Splits tuples into key and value. If it is not known yet whether values are tuples, decides
@@ -20,14 +19,64 @@ pub(crate) fn split(history: &mut History, independent: &mut Option<bool>) {
     if *independent == Some(false) {
         return;
     }
+    // The parts of a value are stored while they are looked at, so they are taken from a copy.
+    let mut copy = Vec::new();
     for row in 0..history.len() {
         let op = history.row(row);
-        if op.process != Process::Nemesis
-            && let Some(pair) = tuple(history, op)
-        {
-            let [key, value] = pair.map(|it| history.values_mut().intern(&it));
-            history.set_key(row, key);
-            history.set_value(row, value);
+        if op.process == Process::Nemesis {
+            continue;
+        }
+        let is_cas = op.f == "cas";
+        copy.clear();
+        copy.extend_from_slice(history.values().json_bytes(op.value).unwrap_or_default());
+        let Some(tuple) = Tuple::of(Json::Text(&copy), is_cas) else {
+            continue;
+        };
+
+        let values = history.values_mut();
+        let key = values.intern_view(tuple.key);
+        let value = match tuple.rest {
+            Rest::Value(value) => values.intern_view(value),
+            Rest::OldAndNew(pair) => values.intern(&pair.into_iter().map(Json::to_value).collect()),
+        };
+        history.set_key(row, key);
+        history.set_value(row, value);
+    }
+}
+
+struct Tuple<'a> {
+    key: Json<'a>,
+    rest: Rest<'a>,
+}
+
+enum Rest<'a> {
+    Value(Json<'a>),
+    /// A `cas` may also be `[key old new]`.
+    OldAndNew([Json<'a>; 2]),
+}
+
+impl<'a> Tuple<'a> {
+    fn of(value: Json<'a>, is_cas: bool) -> Option<Self> {
+        let mut items = value.items();
+        let key = items.next()?;
+        let second = items.next()?;
+        let rest = match items.next() {
+            None => Rest::Value(second),
+            Some(new) if is_cas && items.next().is_none() => Rest::OldAndNew([second, new]),
+            Some(_) => return None,
+        };
+        Some(Tuple { key, rest })
+    }
+
+    fn of_row(history: &'a History, op: Row) -> Option<Self> {
+        Tuple::of(history.values().view(op.value), op.f == "cas")
+    }
+
+    /// The parts of the value, if it is a pair itself.
+    fn pair(&self) -> Option<[Json<'a>; 2]> {
+        match self.rest {
+            Rest::Value(value) => value.as_tuple(),
+            Rest::OldAndNew(pair) => Some(pair),
         }
     }
 }
@@ -52,21 +101,12 @@ fn may_have_tuples(history: &History) -> bool {
         .filter(|op| op.process != Process::Nemesis && op.f != "read");
     written.any(|op| !op.value.is_null())
         && ops.all(|op| {
-            let is_name = |[key, _]: [Value; 2]| key.is_string() || key.is_number();
-            op.key.is_null() && op.f != "cas" && tuple(history, op).is_some_and(is_name)
+            let is_name = |tuple: Tuple| {
+                let key = tuple.key.to_value();
+                key.is_string() || key.is_number()
+            };
+            op.key.is_null() && op.f != "cas" && Tuple::of_row(history, op).is_some_and(is_name)
         })
-}
-
-/// The key and the value of an op. A `cas` may also be `[key old new]`.
-fn tuple(history: &History, op: Row) -> Option<[Value; 2]> {
-    history.values().pair(op.value).or_else(|| {
-        let json = history
-            .values()
-            .json_bytes(op.value)
-            .filter(|_| op.f == "cas")?;
-        let [key, old, new]: [Value; 3] = serde_json::from_slice(json).ok()?;
-        Some([key, vec![old, new].into()])
-    })
 }
 
 /// True if all arguments are pairs or null, and one shows that they are tuples: `[key null]`,
@@ -81,11 +121,13 @@ fn has_tuples(history: &History) -> bool {
             has_null = true;
             continue;
         }
-        let Some([key, value]) = tuple(history, row) else {
+        let Some(tuple) = Tuple::of_row(history, row) else {
             return false;
         };
-        let pair = value.as_array().filter(|pair| pair.len() == 2);
-        let is_empty = value.is_null() || pair.is_some_and(|it| it.iter().all(Value::is_null));
+        let key = tuple.key;
+        let pair = tuple.pair();
+        let is_empty =
+            matches!(tuple.rest, Rest::Value(Json::NULL)) || pair == Some([Json::NULL; 2]);
         let is_cas = row.f == "cas" && !is_empty;
         if key.is_null() || !row.key.is_null() || (is_cas && pair.is_none()) {
             return false;

@@ -2,9 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::Value;
-
-use crate::model::operation::list;
+use super::messages::{Input, Range, Request, Shown, Step, StepResult, Transaction};
 
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub(super) struct Store<'a> {
@@ -12,8 +10,6 @@ pub(super) struct Store<'a> {
     records: BTreeMap<&'a str, Record>,
     /// The keys that this revision changed, each with its record before.
     pub(super) changed: BTreeMap<&'a str, Option<Record>>,
-    /// The rows of the requests of unknown outcome that took effect, sorted.
-    pub(super) used: Vec<u32>,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
@@ -25,19 +21,16 @@ pub(super) struct Record {
 }
 
 impl Record {
-    /// True if a response shows this record. Older recordings have no versions.
-    pub(super) fn is_shown_by(&self, found: &Value, is_key_only: bool) -> bool {
-        let value = &found["Value"];
+    /// True if a response shows this record.
+    pub(super) fn is_shown_by(&self, shown: &Shown, is_key_only: bool) -> bool {
         let has_value = if is_key_only {
-            value.is_null()
+            !shown.has_value
         } else {
-            self.hash == hash(value)
+            self.hash == shown.hash
         };
         has_value
-            && self.revision == number(&found["ModRevision"])
-            && found["Version"]
-                .as_u64()
-                .is_none_or(|it| it == self.version)
+            && self.revision == shown.revision
+            && shown.version.is_none_or(|it| it == self.version)
     }
 }
 
@@ -54,52 +47,56 @@ impl<'a> Store<'a> {
     }
 
     /// True if a response shows a stored key.
-    pub(super) fn has(&self, found: &Value, is_key_only: bool) -> bool {
-        let record = self.get(text(&found["Key"]));
-        record.is_some_and(|it| it.is_shown_by(found, is_key_only))
+    pub(super) fn has(&self, shown: &Shown, is_key_only: bool) -> bool {
+        let record = self.get(&shown.key);
+        record.is_some_and(|it| it.is_shown_by(shown, is_key_only))
     }
 
     /// Applies a request. Returns true if its response is right.
-    pub(super) fn apply(&mut self, input: &'a Value, output: &Value) -> bool {
-        if input["Range"].is_object() {
-            return self.is_range(&input["Range"], &output["Range"]);
+    pub(super) fn apply(&mut self, request: &'a Request) -> bool {
+        match &request.input {
+            Input::Range(range) => self.is_range(range, &request.results[0]),
+            Input::Transaction(txn) => self.commit(txn, request),
+            Input::Grant(_) => true,
+            Input::Revoke(lease) => {
+                self.end_lease(*lease);
+                self.revision == request.revision
+            }
         }
-        let next = self.revision + 1;
-        if let Some(lease) = revoked_lease(input) {
-            self.end_lease(lease);
-            return output.is_null() || self.revision == number(&output["Revision"]);
-        }
-        let succeeds = list(&input["Txn"]["Conditions"]).iter().all(|condition| {
-            let record = self.get(text(&condition["Key"]));
-            let record = record.copied().unwrap_or_default();
-            match number(&condition["ExpectedVersion"]) {
-                0 => record.revision == number(&condition["ExpectedRevision"]),
+    }
+
+    fn commit(&mut self, txn: &'a Transaction, response: &Request) -> bool {
+        let succeeds = txn.conditions.iter().all(|condition| {
+            let record = self.get(&condition.key).copied().unwrap_or_default();
+            match condition.version {
+                0 => record.revision == condition.revision,
                 version => record.version == version,
             }
         });
-        let mut is_right = succeeds != (output["Txn"]["Failure"] == true);
-        for (at, step) in steps(input, succeeds).iter().enumerate() {
-            let result = &output["Txn"]["Results"][at];
-            match text(&step["Type"]) {
-                "put-operation" => {
-                    let key = text(&step["Put"]["Key"]);
+
+        let next = self.revision + 1;
+        let nothing = StepResult::default();
+        let mut is_right = succeeds != response.has_failed;
+        for (at, step) in txn.steps(succeeds).iter().enumerate() {
+            let result = response.results.get(at).unwrap_or(&nothing);
+            match step {
+                Step::Put { key, hash, lease } => {
                     let record = Record {
-                        hash: hash(&step["Put"]["Value"]),
+                        hash: *hash,
                         revision: next,
                         version: self.get(key).map_or(0, |it| it.version) + 1,
-                        lease: number(&step["Put"]["LeaseID"]),
+                        lease: *lease,
                     };
                     self.set(key, Some(record), next);
                 }
-                "delete-operation" => {
-                    let key = text(&step["Delete"]["Key"]);
+                Step::Delete { key } => {
                     let existed = self.get(key).is_some();
-                    is_right &= number(&result["Deleted"]) == u64::from(existed);
+                    is_right &= result.deleted == u64::from(existed);
                     if existed {
                         self.set(key, None, next);
                     }
                 }
-                _ => is_right &= self.is_range(&step["Range"], result),
+                Step::Range(range) => is_right &= self.is_range(range, result),
             }
         }
         is_right
@@ -135,48 +132,21 @@ impl<'a> Store<'a> {
         self.changed.entry(key).or_insert(before);
     }
 
-    fn is_range(&self, range: &Value, result: &Value) -> bool {
-        let (start, end) = (text(&range["Start"]), text(&range["End"]));
+    fn is_range(&self, range: &Range, result: &StepResult) -> bool {
+        let start: &str = &range.start;
         let keys = self.records.range(start..).map(|(key, _)| *key);
-        let keys = keys.take_while(|&key| match end {
+        let keys = keys.take_while(|&key| match &*range.end {
             "" => key == start,
             "\0" => true,
-            _ => key < end,
+            end => key < end,
         });
-        let limit = range["Limit"].as_u64().map_or(usize::MAX, |it| it as usize);
-        let found = list(&result["KVs"]);
-        keys.clone().count() as u64 == number(&result["Count"])
-            && keys.take(limit).eq(found.iter().map(|it| text(&it["Key"])))
-            && found
+        keys.clone().count() as u64 == result.count
+            && keys
+                .take(range.limit)
+                .eq(result.records.iter().map(|it| &*it.key))
+            && result
+                .records
                 .iter()
-                .all(|it| self.has(it, range["KeysOnly"] == true))
+                .all(|it| self.has(it, range.is_keys_only))
     }
-}
-
-pub(super) fn revoked_lease(request: &Value) -> Option<u64> {
-    request["LeaseRevoke"]["LeaseID"].as_u64()
-}
-
-/// Long values are recorded as their FNV-1a hash, so all values are compared by it.
-pub(super) fn hash(value: &Value) -> u64 {
-    let step = |hash: u32, byte: u8| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
-    let of_text = || text(&value["Value"]).bytes().fold(0x811c_9dc5, step).into();
-    value["Hash"].as_u64().unwrap_or_else(of_text)
-}
-
-pub(super) fn steps(request: &Value, succeeds: bool) -> &[Value] {
-    let branch = if succeeds {
-        "OperationsOnSuccess"
-    } else {
-        "OperationsOnFailure"
-    };
-    list(&request["Txn"][branch])
-}
-
-pub(super) fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
-
-pub(super) fn number(value: &Value) -> u64 {
-    value.as_u64().unwrap_or_default()
 }

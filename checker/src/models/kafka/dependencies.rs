@@ -8,7 +8,8 @@
 
 use serde_json::{Value, json};
 
-use super::{Logs, Transaction};
+use super::Logs;
+use super::transaction::Transaction;
 use crate::cycles;
 use crate::history::entry::Entry;
 use crate::one_pass::Tally;
@@ -16,9 +17,14 @@ use crate::one_pass::Tally;
 /// From an operation to one that depends on it, both as positions among the entries.
 type Edge = (usize, usize);
 
-pub(super) fn check(tally: &mut Tally, logs: &Logs, entries: &[Entry]) {
+pub(super) fn check<'a>(
+    tally: &mut Tally,
+    logs: &Logs<'a>,
+    entries: &[Entry],
+    transactions: &[Transaction<'a>],
+) {
     tally.key = Value::Null;
-    let reads = reads(tally, logs, entries);
+    let reads = reads(tally, logs, entries, transactions);
     report_cycles(tally, "G1c", entries, &reads);
     if !tally.is_violated() {
         let edges = [reads.as_slice(), &real_time(entries)].concat();
@@ -53,13 +59,18 @@ fn position(entries: &[Entry], entry: Entry) -> usize {
 }
 
 /// From the sender of a record to each operation that polled it.
-fn reads(tally: &Tally, logs: &Logs, entries: &[Entry]) -> Vec<Edge> {
+fn reads<'a>(
+    tally: &Tally,
+    logs: &Logs<'a>,
+    entries: &[Entry],
+    transactions: &[Transaction<'a>],
+) -> Vec<Edge> {
     let mut edges = Vec::new();
-    for (reader, &entry) in entries.iter().enumerate() {
-        let txn = Transaction::new(tally, entry);
+    for (reader, txn) in transactions.iter().enumerate() {
+        tally.count_records(txn.accesses.len());
         let senders = txn
             .polls()
-            .filter_map(|poll| logs[&poll.key].sender(&poll.value));
+            .filter_map(|poll| logs.of(poll).sender(poll.value));
         let writers = senders
             .filter(Entry::may_have_happened)
             .map(|sender| position(entries, sender));
@@ -75,7 +86,7 @@ fn reads(tally: &Tally, logs: &Logs, entries: &[Entry]) -> Vec<Edge> {
 /// From the sender of a record to that of the next one in its log.
 fn writes(logs: &Logs, entries: &[Entry]) -> Vec<Edge> {
     let mut edges = Vec::new();
-    for log in logs.values() {
+    for log in &logs.all {
         let mut writers: Vec<usize> = log
             .senders()
             .map(|sender| position(entries, sender))

@@ -19,19 +19,21 @@
 //! is only a remark, except in [`STRICT`]. Offsets may have gaps. A `send` of unknown outcome may
 //! be in the log or not. Clients may also `delete`, `trim` and `purge` records.
 
+mod contents;
 mod removals;
 
 use std::collections::BTreeMap;
 
 use hashbrown::{HashMap, HashSet};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{Finding, Model, Operation};
 use crate::history::entry::Entry;
-use crate::history::{Outcome, Process, Type, ValueId};
-use crate::model::operation::{ANY, Format, INTEGER, PURGE, is_list_of, list};
+use crate::history::{Json, Process, Type, ValueId};
+use crate::model::operation::{ANY, Format, INTEGER, PURGE, is_list_of};
 use crate::one_pass::{Greatest, Tally, after_greatest, check_keys};
-use crate::sort::Sort;
+pub(super) use contents::Log;
+use contents::Record;
 
 /// `send` a value, `poll` some of them with their offsets, or remove some.
 pub const MODEL: Model = Model {
@@ -146,13 +148,13 @@ pub(super) const LOST: Finding = Finding::at_the_end(
 .plural("acknowledged records lost");
 
 const OFFSET: Format = Format::new("an offset, or [offset, value]", "4", |value| {
-    value.is_i64() || value[0].is_i64()
+    value.is_i64() || value.at(0).is_i64()
 });
 
 pub(super) const RECORDS: Format = Format::new(
     "a list of [offset, value]",
     r#"[[3, "a"], [4, "b"]]"#,
-    |value| value.is_null() || is_list_of(value, |record| record[0].is_i64()),
+    |value| value.is_null() || is_list_of(value, |record| record.at(0).is_i64()),
 );
 
 fn check_log(tally: &mut Tally, entries: &[Entry]) {
@@ -161,22 +163,23 @@ fn check_log(tally: &mut Tally, entries: &[Entry]) {
     for send in entries.iter().filter(|entry| entry.f == "send") {
         let offset = offset(tally, send);
         acknowledged.extend(offset.map(|offset| (offset, *send)));
-        log.send(tally, offset, tally.value(send.argument), *send);
+        log.send(tally, offset, tally.view(send.argument), send);
     }
     let is_poll = |entry: &&Entry| entry.f == "poll";
     let mut polls = Vec::new();
-    for &entry in entries.iter().filter(is_poll) {
+    for entry in entries.iter().filter(is_poll) {
         let mut offsets = Vec::new();
-        for record in list(&tally.value(entry.answer)) {
-            let offset = record[0].as_i64().unwrap_or_default();
-            log.poll(tally, offset, &record[1], entry);
+        for record in tally.view(entry.answer).items() {
+            let mut parts = record.items();
+            let offset = parts.next().and_then(Json::as_i64).unwrap_or_default();
+            log.poll(tally, offset, parts.next().unwrap_or(Json::NULL), entry);
             offsets.push(offset);
         }
         polls.push(Poll {
-            entry,
+            entry: *entry,
             offsets,
             node: tally.history.node(entry.invoked as usize),
-            is_from_beginning: tally.value(entry.argument)["from"] == "beginning",
+            is_from_beginning: tally.view(entry.argument).get("from") == "beginning",
         });
     }
     let sends = acknowledged
@@ -201,13 +204,6 @@ fn check_log(tally: &mut Tally, entries: &[Entry]) {
         &polls,
         &reads,
     );
-}
-
-struct Record<'a> {
-    offset: i64,
-    send: Entry<'a>,
-    /// The send, or the poll that returned its offset.
-    shown: Entry<'a>,
 }
 
 struct Poll<'a> {
@@ -394,141 +390,6 @@ fn check_final_reads(
     }
 }
 
-/// The contents of one log. All sends are added before the polls.
-#[derive(Default)]
-pub(super) struct Log<'a> {
-    /// The value at each offset, with the operation that showed it first.
-    at: BTreeMap<i64, (Value, Entry<'a>)>,
-    /// The offset of each value, with the operation that showed it first.
-    offsets: HashMap<Value, (i64, Entry<'a>)>,
-    sends: HashMap<Value, Entry<'a>>,
-    /// The poll that returned each offset first.
-    polled: BTreeMap<i64, Entry<'a>>,
-    /// The first operation that may have removed each offset.
-    removable: HashMap<i64, Entry<'a>>,
-}
-
-impl<'a> Log<'a> {
-    pub(super) fn send(
-        &mut self,
-        tally: &mut Tally,
-        offset: Option<i64>,
-        value: Value,
-        send: Entry<'a>,
-    ) {
-        if let Some(offset) = offset {
-            self.place(tally, offset, &value, send);
-        }
-        // A send that failed may be retried.
-        if !self.sends.get(&value).is_some_and(Entry::may_have_happened) {
-            self.sends.insert(value, send);
-        } else if send.may_have_happened() {
-            tally.unusable(|| format!("value {value} was sent twice: expected unique values"));
-        }
-    }
-
-    /// Adds a polled record. It only counts as delivered if the poll succeeded.
-    pub(super) fn poll(&mut self, tally: &mut Tally, offset: i64, value: &Value, poll: Entry<'a>) {
-        if poll.is_ok() {
-            self.polled.entry(offset).or_insert(poll);
-        }
-        let details = || json!({"value": value, "offset": offset});
-        let Some(&send) = self
-            .sends
-            .get(value)
-            .filter(|send| send.invoked < poll.ended)
-        else {
-            return tally.found("garbage-read", &[poll], details);
-        };
-        if send.outcome == Outcome::Fail {
-            tally.found("aborted-read", &[send, poll], details);
-        }
-        self.place(tally, offset, value, poll);
-    }
-
-    pub(super) fn place(&mut self, tally: &mut Tally, offset: i64, value: &Value, by: Entry<'a>) {
-        let (other, first) = self.at.entry(offset).or_insert((value.clone(), by));
-        if other != value {
-            let details = || json!({"offset": offset, "value": value, "other": other});
-            tally.found("inconsistent-offset", &[*first, by], details);
-        }
-        let (before, first) = *self.offsets.entry(value.clone()).or_insert((offset, by));
-        if before != offset {
-            let details = || json!({"value": value, "offset": before, "other": offset});
-            tally.found("duplicate", &[first, by], details);
-        }
-    }
-
-    pub(super) fn sender(&self, value: &Value) -> Option<Entry<'a>> {
-        self.sends.get(value).copied()
-    }
-
-    /// The sender of each record, in the order of the offsets.
-    pub(super) fn senders(&self) -> impl Iterator<Item = Entry<'a>> {
-        self.at.values().filter_map(|(value, _)| self.sender(value))
-    }
-
-    /// The offset of a value, with the operation that showed it first.
-    pub(super) fn offset_of(&self, value: &Value) -> Option<(i64, Entry<'a>)> {
-        self.offsets.get(value).copied()
-    }
-
-    /// The send and the poll of the highest record that was delivered, if it was sent after a row.
-    pub(super) fn delivered_after(&self, row: u32) -> Option<[Entry<'a>; 2]> {
-        let (offset, poll) = self.polled.last_key_value()?;
-        let send = self.sender(&self.at.get(offset)?.0)?;
-        (send.invoked > row).then_some([send, *poll])
-    }
-
-    /// The records whose offsets are known, in the order of their sends.
-    fn records(&self) -> Vec<Record<'a>> {
-        let records = self.offsets.iter().filter_map(|(value, &(offset, shown))| {
-            let send = self.sender(value).filter(Entry::may_have_happened)?;
-            Some(Record {
-                offset,
-                send,
-                shown,
-            })
-        });
-        let mut records: Vec<Record> = records.collect();
-        records.order_by_number(|it| it.send.invoked);
-        records
-    }
-
-    /// An operation that shows a record above `low` and below `high`, which nobody began to remove
-    /// before a row.
-    pub(super) fn record_between(&self, low: i64, high: i64, row: u32) -> Option<Entry<'a>> {
-        // Most offsets are consecutive, and need no lookup.
-        let first = low.checked_add(1).filter(|&first| first < high)?;
-        let mut between = self.at.range(first..high);
-        let is_kept = |offset| self.removable.get(offset).is_none_or(|it| it.invoked > row);
-        between
-            .find(|it| is_kept(it.0))
-            .map(|(_, (_, entry))| *entry)
-    }
-
-    /// Reports records that were never polled, although a later one was.
-    pub(super) fn check_lost(&self, tally: &mut Tally) {
-        tally.count("sends", self.sends.len() as u64);
-        tally.count("polled", self.polled.len() as u64);
-        let highest = self.polled.keys().next_back();
-        for (offset, (value, send)) in &self.at {
-            match self.polled.range(offset..).next() {
-                Some((polled, _)) if polled == offset => {}
-                _ if self.removable.contains_key(offset) => {}
-                Some((_, poll)) => {
-                    let details = || json!({"value": value, "offset": offset, "highest": highest});
-                    tally.found("lost", &[*send, *poll], details);
-                }
-                None => {
-                    tally.count("unread", 1);
-                    tally.undecided(format!("acknowledged records are unseen: no poll reached {value} at offset {offset}"));
-                }
-            }
-        }
-    }
-}
-
 /// Offsets must increase in real-time order.
 fn check_send_order(
     tally: &mut Tally,
@@ -564,5 +425,5 @@ fn check_send_order(
 fn offset(tally: &Tally, send: &Entry) -> Option<i64> {
     tally
         .integer(send.answer)
-        .or_else(|| tally.value(send.answer)[0].as_i64())
+        .or_else(|| tally.view(send.answer).at(0).as_i64())
 }

@@ -18,7 +18,7 @@ use crate::linearizability;
 use crate::model::InitialHint;
 use crate::model::answers::{Answers, Reading};
 use crate::model::initial::Initial;
-use crate::model::operation::{ANY, DELETE, Format, Refusal, list};
+use crate::model::operation::{ANY, DELETE, Format, Refusal};
 use crate::model::options::Options;
 use crate::objects::cell::Cell;
 use crate::report::{Report, Verdict};
@@ -173,5 +173,7 @@ fn confirms(pair: &Value, part: usize, answer: &Value) -> Option<Value> {
     (pair[part] == *answer || pair == answer || *answer == true).then(|| pair.clone())
 }
 
-const PAIR: Format =
-    Format::new("[old, new]", "[1, 2]", |value| list(value).len() == 2).of_elements();
+const PAIR: Format = Format::new("[old, new]", "[1, 2]", |value| {
+    value.as_tuple::<2>().is_some()
+})
+.of_elements();

@@ -1,22 +1,21 @@
 //! The changes of one key by revision, as far as its writers and watchers have revealed them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound::Excluded;
 
 use hashbrown::HashMap;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use crate::history::Outcome;
 use crate::history::entry::Entry;
+use crate::history::{Json, Outcome};
 use crate::one_pass::Tally;
 
 pub(super) struct Changes<'a> {
     /// The writes and deletes that returned a revision.
     pub(super) acknowledged: Vec<(i64, Entry<'a>)>,
     by_revision: BTreeMap<i64, Change<'a>>,
-    writes: HashMap<Value, Entry<'a>>,
+    writes: HashMap<Json<'a>, Entry<'a>>,
     /// The revision of each written value, with the operation that revealed it.
-    revisions: HashMap<Value, (i64, Entry<'a>)>,
+    revisions: HashMap<Json<'a>, (i64, Entry<'a>)>,
     /// The revisions of the deletes.
     deletes: BTreeSet<i64>,
     /// The rows at which the deletes of unknown outcome began.
@@ -29,7 +28,7 @@ pub(super) struct Changes<'a> {
     /// The first delete of unknown outcome.
     first_unknown_delete: Option<Entry<'a>>,
     /// By revision: the first read, with its value.
-    snapshots: HashMap<i64, (Value, Entry<'a>)>,
+    snapshots: HashMap<i64, (Json<'a>, Entry<'a>)>,
     /// For each time that a change of unknown outcome was seen: a revision that it had at most, the
     /// earliest request that explains it, and the operation that saw it.
     pub(super) revealed: Vec<(i64, Entry<'a>, Entry<'a>)>,
@@ -39,36 +38,38 @@ pub(super) struct Changes<'a> {
 
 pub(super) struct Change<'a> {
     /// Null for a delete.
-    value: Value,
+    value: Json<'a>,
     /// The operation that revealed it first.
     pub(super) proof: Entry<'a>,
+    /// True if that was its own write, which no other revision claims.
+    is_undisputed: bool,
 }
 
 impl Change<'_> {
     pub(super) fn name(&self) -> String {
-        name(&self.value)
+        name(self.value)
     }
 }
 
 /// `the write of 7`, or `a delete`.
-pub(super) fn name(value: &Value) -> String {
+pub(super) fn name(value: Json) -> String {
     match value {
-        Value::Null => "a delete".to_owned(),
+        Json::NULL => "a delete".to_owned(),
         value => format!("the write of {value}"),
     }
 }
 
 /// The value that a write or a delete leaves.
-pub(super) fn value_of(tally: &Tally, entry: &Entry) -> Value {
+pub(super) fn value_of<'a>(tally: &Tally<'a>, entry: &Entry) -> Json<'a> {
     match entry.f {
-        "write" => tally.value(entry.argument),
-        _ => Value::Null,
+        "write" => tally.view(entry.argument),
+        _ => Json::NULL,
     }
 }
 
 impl<'a> Changes<'a> {
     /// The changes that the writers know of.
-    pub(super) fn new(tally: &mut Tally, entries: &[Entry<'a>]) -> Self {
+    pub(super) fn new<'h: 'a>(tally: &mut Tally<'h>, entries: &[Entry<'a>]) -> Self {
         let mut changes = Changes {
             acknowledged: Vec::new(),
             by_revision: BTreeMap::new(),
@@ -89,26 +90,30 @@ impl<'a> Changes<'a> {
         {
             let value = value_of(tally, &entry);
             if entry.f == "write" {
-                changes.add_write(tally, &value, entry);
+                changes.add_write(tally, value, entry);
             } else if entry.outcome == Outcome::Info {
                 changes.unknown_deletes.push(entry.invoked);
                 changes.first_unknown_delete.get_or_insert(entry);
             }
             if let Some(revision) = tally.integer(entry.answer) {
                 changes.acknowledged.push((revision, entry));
-                changes.place(tally, revision, &value, entry);
+                changes.place(tally, revision, value, entry);
             }
         }
         changes
     }
 
-    fn add_write(&mut self, tally: &mut Tally, value: &Value, write: Entry<'a>) {
+    fn add_write(&mut self, tally: &mut Tally, value: Json<'a>, write: Entry<'a>) {
         if value.is_null() {
             tally.unusable(|| "null was written, which stands for a delete".to_owned());
         }
         // A write that failed may be retried.
-        if !self.writes.get(value).is_some_and(Entry::may_have_happened) {
-            self.writes.insert(value.clone(), write);
+        if !self
+            .writes
+            .get(&value)
+            .is_some_and(Entry::may_have_happened)
+        {
+            self.writes.insert(value, write);
         } else if write.may_have_happened() {
             tally.unusable(|| format!("value {value} was written twice: expected unique values"));
         }
@@ -119,9 +124,18 @@ impl<'a> Changes<'a> {
         &mut self,
         tally: &mut Tally,
         revision: i64,
-        value: &Value,
+        value: Json<'a>,
         watch: Entry<'a>,
     ) {
+        // Every watcher receives every change, so most events repeat what an acknowledged write has said.
+        let known = self
+            .by_revision
+            .get(&revision)
+            .filter(|it| it.value == value && it.is_undisputed);
+        if known.is_some_and(|it| it.proof.invoked < watch.ended) {
+            return;
+        }
+
         let is_explained = if value.is_null() {
             let known = self
                 .by_revision
@@ -156,10 +170,10 @@ impl<'a> Changes<'a> {
         &mut self,
         tally: &mut Tally,
         revision: i64,
-        value: &Value,
+        value: Json<'a>,
         by: Entry<'a>,
     ) -> bool {
-        let Some(&write) = self.writes.get(value).filter(|it| it.invoked < by.ended) else {
+        let Some(&write) = self.writes.get(&value).filter(|it| it.invoked < by.ended) else {
             garbage(tally, revision, value, by);
             return false;
         };
@@ -172,13 +186,14 @@ impl<'a> Changes<'a> {
         write.may_have_happened()
     }
 
-    fn place(&mut self, tally: &mut Tally, revision: i64, value: &Value, by: Entry<'a>) {
+    fn place(&mut self, tally: &mut Tally, revision: i64, value: Json<'a>, by: Entry<'a>) {
         let known = self.by_revision.entry(revision).or_insert_with(|| Change {
-            value: value.clone(),
+            value,
             proof: by,
+            is_undisputed: by.f == "write" && !self.revisions.contains_key(&value),
         });
         let is_second_delete = by.f == "delete" && known.proof.invoked != by.invoked;
-        if known.value != *value || is_second_delete {
+        if known.value != value || is_second_delete {
             let details =
                 || json!({"revision": revision, "change": known.name(), "other": name(value)});
             tally.found("duplicate-revision", &[known.proof, by], details);
@@ -186,10 +201,7 @@ impl<'a> Changes<'a> {
         if value.is_null() {
             self.deletes.insert(revision);
         } else {
-            let (first, proof) = *self
-                .revisions
-                .entry(value.clone())
-                .or_insert((revision, by));
+            let (first, proof) = *self.revisions.entry(value).or_insert((revision, by));
             if first != revision {
                 let details = || json!({"value": value, "revision": first, "other": revision});
                 tally.found("duplicate", &[proof, by], details);
@@ -199,7 +211,9 @@ impl<'a> Changes<'a> {
 
     /// The first change above `low` and below `high`, which must be greater.
     pub(super) fn between(&self, low: i64, high: i64) -> Option<(i64, &Change<'a>)> {
-        let mut inside = self.by_revision.range((Excluded(low), Excluded(high)));
+        // Revisions are often consecutive, and then need no lookup.
+        let first = low.checked_add(1).filter(|&first| first < high)?;
+        let mut inside = self.by_revision.range(first..high);
         inside.next().map(|(revision, change)| (*revision, change))
     }
 
@@ -263,7 +277,7 @@ impl<'a> Changes<'a> {
             if self.unknown_deletes.get(number).is_none_or(|it| *it > row)
                 && let Some((&at, &(revision, read))) = last_read
             {
-                return self.wrong_snapshot(tally, at, revision, &Value::Null, read);
+                return self.wrong_snapshot(tally, at, revision, Json::NULL, read);
             }
         }
     }
@@ -287,13 +301,13 @@ impl<'a> Changes<'a> {
                     || deleted.is_some_and(|it| at.is_none_or(|at| *it <= at));
                 match at {
                     None if is_later && !may_be_deleted => {
-                        let details = || json!({"change": name(&value), "revision": revision});
+                        let details = || json!({"change": name(value), "revision": revision});
                         tally.found("false-absence", &[write, read, other], details);
                     }
                     Some(at)
                         if at > revision
                             && !may_be_deleted
-                            && tally.value(other.answer)[1].is_null() =>
+                            && tally.view(other.answer).at(1).is_null() =>
                     {
                         let why = format!(
                             "nothing deleted {value}, which was there at revision {revision}"
@@ -303,7 +317,7 @@ impl<'a> Changes<'a> {
                     }
                     Some(at) if is_later && at < revision && Some(at) == last => {
                         let why = format!("an earlier read had returned the newer value {value}");
-                        let older = tally.value(other.answer)[1].take();
+                        let older = tally.view(other.answer).at(1);
                         let details = || json!({"value": older, "revision": at, "why": why});
                         tally.found("wrong-snapshot", &[write, read, other], details);
                     }
@@ -318,7 +332,7 @@ impl<'a> Changes<'a> {
         tally: &mut Tally,
         last: i64,
         revision: i64,
-        value: &Value,
+        value: Json<'a>,
         read: Entry,
     ) {
         let change = &self.by_revision[&last];
@@ -332,29 +346,26 @@ impl<'a> Changes<'a> {
         &mut self,
         tally: &mut Tally,
         revision: i64,
-        value: &Value,
+        value: Json<'a>,
         read: Entry<'a>,
     ) {
         if !value.is_null() && !self.check_origin(tally, revision, value, read) {
             return;
         }
-        let own = self.revisions.get(value).copied();
+        let own = self.revisions.get(&value).copied();
         if let Some((own, proof)) = own.filter(|it| it.0 > revision) {
             let why = format!("that value was written at revision {own}");
             let details = || json!({"value": value, "revision": revision, "why": why});
             return tally.found("wrong-snapshot", &[proof, read], details);
         }
-        let (other, first) = self
-            .snapshots
-            .entry(revision)
-            .or_insert((value.clone(), read));
-        if other != value {
+        let (other, first) = self.snapshots.entry(revision).or_insert((value, read));
+        if *other != value {
             let why = format!("another read returned {other}");
             let details = || json!({"value": value, "revision": revision, "why": why});
             return tally.found("wrong-snapshot", &[*first, read], details);
         }
         let last = self.last_until(revision);
-        let Some(last) = last.filter(|it| self.by_revision[it].value != *value) else {
+        let Some(last) = last.filter(|it| self.by_revision[it].value != value) else {
             return;
         };
         let may_be_unseen = own.is_none() && (!value.is_null() || !self.unknown_deletes.is_empty());
@@ -376,7 +387,7 @@ impl<'a> Changes<'a> {
     }
 }
 
-fn garbage(tally: &mut Tally, revision: i64, value: &Value, by: Entry) {
+fn garbage(tally: &mut Tally, revision: i64, value: Json, by: Entry) {
     let details = || json!({"change": name(value), "revision": revision});
     tally.found("garbage-event", &[by], details);
 }

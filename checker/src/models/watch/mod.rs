@@ -28,14 +28,14 @@ mod changes;
 
 use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{Finding, Model, Operation};
 use crate::history::entry::{Entry, entries};
-use crate::history::{History, ValueId};
+use crate::history::{History, Json, ValueId};
 use crate::model::operation::{ANY, Format, INTEGER, is_list_of, list};
 use crate::model::options::Options;
-use crate::one_pass::{Greatest, Tally, after_greatest, check_keys};
+use crate::one_pass::{Check, Greatest, Tally, after_greatest, check_keys};
 use crate::report::{Report, Verdict};
 use changes::Changes;
 
@@ -131,7 +131,7 @@ const REVISION_OR_NULL: Format = Format::new("a revision or null", "3", |value| 
 const POSITION: Format = Format::new(
     "an object with the revision `after` which to continue",
     r#"{"after": 3}"#,
-    |value| value["after"].is_i64(),
+    |value| value.get("after").is_i64(),
 );
 
 const EVENTS: Format = Format::new(
@@ -142,15 +142,13 @@ const EVENTS: Format = Format::new(
 
 const SNAPSHOT: Format = Format::new("[revision, value]", "[4, 1]", is_versioned);
 
-fn is_versioned(value: &Value) -> bool {
-    list(value).len() == 2 && value[0].is_i64()
+fn is_versioned(value: Json) -> bool {
+    value
+        .as_tuple()
+        .is_some_and(|[revision, _]| revision.is_i64())
 }
 
-fn check(
-    history: &History,
-    options: &Options,
-    check_key: fn(&mut Tally, &[Entry]),
-) -> Result<Report, String> {
+fn check(history: &History, options: &Options, check_key: Check) -> Result<Report, String> {
     let with_revisions = with_revisions_as_answers(history)?;
     let mut report = check_keys(
         with_revisions.as_ref().unwrap_or(history),
@@ -198,7 +196,7 @@ fn with_revisions_as_answers(history: &History) -> Result<Option<History>, Strin
 struct Watch<'a> {
     entry: Entry<'a>,
     after: i64,
-    events: Vec<(i64, Value)>,
+    events: Vec<(i64, Json<'a>)>,
     /// True if the writes have ended, and the watcher tries to catch up.
     is_final: bool,
     /// True if it has waited for the time to converge.
@@ -206,17 +204,16 @@ struct Watch<'a> {
 }
 
 impl<'a> Watch<'a> {
-    fn new(tally: &Tally, entry: Entry<'a>) -> Self {
-        let argument = tally.value(entry.argument);
+    fn new<'h: 'a>(tally: &Tally<'h>, entry: Entry<'a>) -> Self {
+        let [after, is_final, is_overdue] = tally
+            .view(entry.argument)
+            .get_all(["after", "final", "overdue"]);
         Watch {
             entry,
-            after: argument["after"].as_i64().unwrap_or_default(),
-            events: list(&tally.value(entry.answer))
-                .iter()
-                .map(versioned)
-                .collect(),
-            is_final: argument["final"] == true,
-            is_overdue: argument["overdue"] == true,
+            after: after.as_i64().unwrap_or_default(),
+            events: tally.view(entry.answer).items().map(versioned).collect(),
+            is_final: is_final.is_true(),
+            is_overdue: is_overdue.is_true(),
         }
     }
 
@@ -226,8 +223,9 @@ impl<'a> Watch<'a> {
     }
 }
 
-fn versioned(pair: &Value) -> (i64, Value) {
-    (pair[0].as_i64().unwrap_or_default(), pair[1].clone())
+fn versioned(pair: Json<'_>) -> (i64, Json<'_>) {
+    let [revision, value] = pair.as_tuple().unwrap_or([Json::NULL; 2]);
+    (revision.as_i64().unwrap_or_default(), value)
 }
 
 fn check_key(tally: &mut Tally, entries: &[Entry], may_skip: bool) {
@@ -238,18 +236,20 @@ fn check_key(tally: &mut Tally, entries: &[Entry], may_skip: bool) {
     by_end.sort_unstable_by_key(|watch| watch.entry.ended);
     for watch in &by_end {
         tally.count("events", watch.events.len() as u64);
-        for (revision, value) in &watch.events {
-            changes.add_event(tally, *revision, value, watch.entry);
+        tally.count_records(watch.events.len());
+        for &(revision, value) in &watch.events {
+            changes.add_event(tally, revision, value, watch.entry);
         }
     }
     for watch in &by_end {
+        tally.count_records(watch.events.len());
         check_watch(tally, &mut changes, watch, may_skip);
     }
     let reads = entries.iter().filter(|it| it.f == "read" && it.is_ok());
     let mut snapshots = Vec::new();
     for &read in reads {
-        let (revision, value) = versioned(&tally.value(read.answer));
-        changes.check_snapshot(tally, revision, &value, read);
+        let (revision, value) = versioned(tally.view(read.answer));
+        changes.check_snapshot(tally, revision, value, read);
         snapshots.push((revision, read));
     }
     changes.check_unseen_deletes(tally);
@@ -295,7 +295,7 @@ fn check_watch<'a>(
         let mut due = changes.acknowledged.iter();
         let due = due.find(|(revision, it)| *revision > before && it.ended < watch.entry.invoked);
         if let Some(&(revision, write)) = due {
-            let change = changes::name(&changes::value_of(tally, &write));
+            let change = changes::name(changes::value_of(tally, &write));
             let details = || json!({"before": before, "revision": revision, "change": change});
             tally.found("undelivered-event", &[write, watch.entry], details);
         }

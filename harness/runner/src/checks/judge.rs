@@ -122,7 +122,7 @@ pub fn judge(run: &Path, parts: &[Part], faults: &[FaultRecord]) -> Result<Vec<P
     let mut properties = Vec::new();
     for (part, checks) in checks {
         for (at, check) in checks.into_iter().enumerate() {
-            let model = check.as_ref().ok().map(|it| &it.model);
+            let model = check.as_ref().ok().map(|it| it.model.clone());
             let report = match check {
                 Ok(check) => {
                     let mut report = reports.next().expect("a report for each task");
@@ -136,7 +136,7 @@ pub fn judge(run: &Path, parts: &[Part], faults: &[FaultRecord]) -> Result<Vec<P
                 }
                 Err(report) => *report,
             };
-            properties.push(property(part, at == 0, model, report));
+            properties.push(property(part, at == 0, model.as_ref(), report));
         }
     }
     Ok(properties)

@@ -384,8 +384,9 @@ serve(Register)
         let mut invalid = 0;
         for seed in 0..1000 {
             let history = history(seed);
-            let [built_in, own] =
-                models.map(|it| check(&history, &ordeal_checker::Options::new(it)));
+            let [built_in, own] = models
+                .clone()
+                .map(|it| check(&history, &ordeal_checker::Options::new(it)));
             // Only the built-in model knows whether a read has returned something that was written.
             let verdict = built_in
                 .missing_evidence()

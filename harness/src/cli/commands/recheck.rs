@@ -120,7 +120,7 @@ impl Recheck {
                 for part in parts {
                     if !is_known {
                         (part.model, part.initial) =
-                            (started.built_in, description.initial_value());
+                            (started.built_in.clone(), description.initial_value());
                         part.programs = Vec::from_iter(description.judges().then(|| file.clone()));
                     } else if !part.has_program(&file) {
                         continue;

@@ -281,27 +281,31 @@ fn transaction(history: &History, entry: &Entry) -> Result<Value, String> {
     } else {
         (entry.invoked, entry.argument)
     };
-    let steps = history.values().value(id);
-    let wrong = steps
-        .as_array()
-        .map_or(Some(&steps), |it| it.iter().find(|it| !is_step(it)));
+    let view = history.values().view(id);
+    let wrong = if view.is_array() {
+        view.items().find(|it| !is_step(*it))
+    } else {
+        Some(view)
+    };
     if let Some(wrong) = wrong {
-        let (index, wrong) = (history.index(row as usize), abridged(wrong));
+        let index = history.index(row as usize);
+        let wrong = abridged(&wrong.to_value());
         return Err(format!(
             "op {index} {MALFORMED}: expected {STEPS}, found {wrong}"
         ));
     }
-    if entry.is_ok() && changes_steps(&history.values().value(entry.argument), &steps) {
+    if entry.is_ok() && changes_steps(history.values().view(entry.argument), view) {
         return Err(mismatch(history, [entry.invoked, entry.ended]));
     }
+    let steps = view.to_value();
     Ok(steps)
 }
 
 /// `last` is the row of the last invocation of its process.
 fn header(entry: &Entry, last: u32) -> Header {
     let (status, completed) = match entry.outcome {
-        Outcome::Ok => (Status::Committed, entry.completed),
-        Outcome::Fail => (Status::Aborted, entry.completed),
+        Outcome::Ok => (Status::Committed, entry.completed()),
+        Outcome::Fail => (Status::Aborted, entry.completed()),
         Outcome::Info => (Status::Unknown, None),
     };
     // A transaction that timed out may commit after later ones of its process.
