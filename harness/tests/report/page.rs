@@ -276,3 +276,50 @@ fn a_history_file_keeps_its_times_its_values_and_its_nemesis() {
     browser.expect_text(".ends", "0.025");
     browser.expect_text("#events", "nemesis: start-partition");
 }
+
+#[test]
+fn every_control_survives_a_reload_and_back_undoes_it() {
+    let Some(mut browser) = Browser::start() else {
+        return;
+    };
+    browser.open_report(&Plan::broken("controls", Broken::StaleRead).write());
+    // In the whole run, there is nowhere to pan to, and nothing to reset.
+    browser.eval("location.hash = 'from=10&to=20&at=15'");
+    browser.expect_text("#status", "10.000 s to 20.000 s");
+    let controls =
+        "$$('#explorer :is(button, select, input), #logs :is(select, input), button.show')";
+    let shown = format!(
+        "$('#status').innerText + $('#events').innerText + $('#logs').innerText
+            + {controls}.map((it) => it.type == 'checkbox' ? it.checked : it.value)"
+    );
+    let operate = "(it) => {
+        if (it.tagName == 'BUTTON' || it.type == 'checkbox') return it.click();
+        if (it.tagName == 'SELECT') it.selectedIndex = 1;
+        else it.value = it.type == 'range' ? it.min : '3';
+        for (const event of ['input', 'change']) it.dispatchEvent(new Event(event));
+    }";
+
+    let count = browser
+        .eval(&format!("{controls}.length"))
+        .as_u64()
+        .unwrap();
+    assert!(count > 15, "{count}");
+    for control in 0..count {
+        let address = browser.eval("location.href");
+        let before = browser.eval(&shown);
+        println!(
+            "{}",
+            browser.eval(&format!("{controls}[{control}].outerHTML"))
+        );
+        browser.eval(&format!("({operate})({controls}[{control}])"));
+        browser.expect(&format!("location.href != {address}"));
+
+        let after = browser.eval(&shown);
+        browser.eval("window.isOldPage = true, location.reload()");
+        browser.expect(&format!("!window.isOldPage && {shown} == {after}"));
+        browser.eval("history.back()");
+        browser.expect(&format!(
+            "location.href == {address} && {shown} == {before}"
+        ));
+    }
+}

@@ -64,6 +64,17 @@ fn a_run_in_any_state_has_a_row_and_a_page() {
 }
 
 #[test]
+fn a_run_without_a_successful_operation_has_no_latency_in_its_row() {
+    let server = Server::start();
+    edit(&server.add(&Plan::new("down")).join("results.json"), |it| {
+        let headline = json!({"throughput": 0.0, "p99_ms": 0.0, "outage_ms": 0.0});
+        it["figures"] = json!({"ops": 77, "headline": headline});
+    });
+    let cells = r#"77</td><td class="n">0</td><td class="n">–</td>"#;
+    assert_contains(&get(&server, ""), &[cells]);
+}
+
+#[test]
 fn the_pages_of_searches_follow_known_findings_and_deleted_runs() {
     let mut server = site_of("6e14dd7d");
     let store = server.store.path().to_owned();

@@ -1,17 +1,17 @@
 //! The page for a history that is not part of a run. It is the page of a run that has nothing but a history.
 
-use std::collections::HashMap;
-use std::fs::File;
-use std::io::{BufWriter, Write};
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
-use ordeal_checker::history::{History, Op, Process, Type, segments};
+use ordeal_checker::history::{History, Op, Type};
 use ordeal_store::record::RunRecord;
 use ordeal_store::verdict::{Figures, Property, Results};
 
-use super::Report;
+use super::analysis::part::Part;
+use super::analysis::timeline::Timeline;
 use super::formats::page::{HistoryFile, Hosting};
+use super::{Folder, Report};
 
 /// The smallest difference in time that the page shows.
 const RESOLUTION_NS: u64 = 1_000;
@@ -25,39 +25,11 @@ pub fn page_of_history(
     reports: &[ordeal_checker::Report],
 ) -> Result<String> {
     let (times, has_clock) = times(history);
-    let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
-    let mut copy = BufWriter::new(File::create(folder.path().join(segments::FILE))?);
-    let mut by_index = HashMap::new();
-    for (mut op, time) in history.ops().zip(times) {
-        // The other times of a fault are on the history's clock. If that is not the page's, the fault begins with its line.
-        if op.process == Process::Nemesis
-            && time != op.time
-            && let Some(fields) = op.value.as_object_mut()
-        {
-            fields.retain(|name, _| !["began_ns", "at_ns"].contains(&name.as_str()));
-        }
-        by_index.insert((op.index, op.type_ == Type::Invoke), time);
-        serde_json::to_writer(&mut copy, &Op { time, ..op })?;
-        copy.write_all(b"\n")?;
-    }
-    copy.flush()?;
-    let properties = reports.iter().cloned().map(|mut report| {
-        let retime = |op: &mut Op| {
-            op.time = by_index
-                .get(&(op.index, op.type_ == Type::Invoke))
-                .copied()
-                .unwrap_or(0);
-        };
-        let anomalies = report
-            .anomalies
-            .iter_mut()
-            .chain(&mut report.details.findings);
-        let of_anomalies = anomalies.flat_map(|it| &mut it.ops);
-        report
-            .counterexample
-            .iter_mut()
-            .chain(of_anomalies)
-            .for_each(retime);
+    let mut reports = reports.to_vec();
+    retime(&mut reports, history, &times);
+
+    let notes = reports.iter().flat_map(|it| it.notes.clone()).collect();
+    let properties = reports.into_iter().map(|report| {
         let name = match &report.details.expected {
             Some(level) => format!("{} ({level})", report.model),
             None => report.model.clone(),
@@ -72,7 +44,6 @@ pub fn page_of_history(
         vec![],
         None,
     );
-    let notes = reports.iter().flat_map(|it| it.notes.clone()).collect();
     let file = HistoryFile {
         name: if file == Path::new("-") {
             "standard input".into()
@@ -82,7 +53,48 @@ pub fn page_of_history(
         has_clock,
         notes,
     };
-    Report::new(folder.path(), RunRecord::default(), results)?.render(Hosting::File, Some(&file))
+
+    // A report looks for logs and other files of a run in its folder.
+    let empty = tempfile::tempdir().context("cannot create a temporary folder")?;
+    let folder = Folder::new(empty.path(), RunRecord::default(), results);
+    let history = Part {
+        history,
+        times: Some(&times),
+    };
+    let report = Report::with_timeline(folder, None, |_, moments| {
+        Ok(Timeline::of(history, moments))
+    })?;
+    report.render(Hosting::File, Some(&file))
+}
+
+/// Gives the ops of the proofs the times at which they are drawn.
+fn retime(reports: &mut [ordeal_checker::Report], history: &History, times: &[u64]) {
+    // By index, and whether it is an invocation.
+    let mut cited: BTreeMap<(u64, bool), Vec<&mut Op>> = BTreeMap::new();
+    for report in reports {
+        let anomalies = report
+            .anomalies
+            .iter_mut()
+            .chain(&mut report.details.findings);
+        for op in anomalies
+            .flat_map(|it| &mut it.ops)
+            .chain(&mut report.counterexample)
+        {
+            // The checker may have added an invocation that the history lacks.
+            op.time = 0;
+            cited
+                .entry((op.index, op.type_ == Type::Invoke))
+                .or_default()
+                .push(op);
+        }
+    }
+
+    for (row, recorded) in history.rows().enumerate() {
+        let ops = cited.get_mut(&(history.index(row), recorded.type_ == Type::Invoke));
+        for op in ops.into_iter().flatten() {
+            op.time = times[row];
+        }
+    }
 }
 
 /// The times at which the ops are drawn, in their order. False if they are only positions.

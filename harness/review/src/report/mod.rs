@@ -73,15 +73,25 @@ impl Report {
         Self::of(Folder::new(path, run, results), None)
     }
 
-    fn of(mut folder: Folder, focus_ns: Option<u64>) -> Result<Self> {
-        // The final reads wait for all nodes to be ready: that is no load.
-        let worked_ns = folder.run.phases.final_reads_ns();
+    fn of(folder: Folder, focus_ns: Option<u64>) -> Result<Self> {
+        Self::with_timeline(folder, focus_ns, |folder, moments| {
+            // The final reads wait for all nodes to be ready: that is no load.
+            let worked_ns = folder.run.phases.final_reads_ns();
+            Timeline::read(&folder.path, worked_ns, moments)
+        })
+    }
+
+    fn with_timeline(
+        mut folder: Folder,
+        focus_ns: Option<u64>,
+        timeline: impl FnOnce(&Folder, &Moments) -> Result<Timeline>,
+    ) -> Result<Self> {
         let mut cluster = Cluster::read(&folder.path);
         let moments = match focus_ns {
             Some(focus_ns) => Moments::new(vec![focus_ns], Vec::new()),
             None => moments(&folder.results, &cluster),
         };
-        let timeline = Timeline::read(&folder.path, worked_ns, &moments)?;
+        let timeline = timeline(&folder, &moments)?;
         let faults = faults::views(&folder.results.faults, &timeline.faults, timeline.end_ns);
         cluster.add_faults(faults);
         let functions = timeline.functions.iter();

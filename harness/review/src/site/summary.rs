@@ -91,7 +91,8 @@ pub(super) struct RunSummary {
 pub(super) struct Measured {
     pub(super) ops: u64,
     pub(super) throughput: f64,
-    pub(super) p99_ms: f64,
+    /// None if no operation has succeeded.
+    pub(super) p99_ms: Option<f64>,
     /// None if a longer outage may be hidden in a time in which no client asked.
     pub(super) outage_ms: Option<f64>,
     /// The longest times until writes and reads resumed after a fault.
@@ -276,7 +277,7 @@ impl Measured {
         Some(Measured {
             ops: figures.ops,
             throughput: headline.throughput,
-            p99_ms: headline.p99_ms,
+            p99_ms: Some(headline.p99_ms).filter(|ms| *ms > 0.0),
             outage_ms: figures.known_outage_ms(),
             resumed: Resumed::longest(&results.faults),
         })

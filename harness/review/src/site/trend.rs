@@ -24,7 +24,7 @@ const CHARTS: [(&str, Measure); 5] = [
     ("Throughput (answered operations per second)", |it| {
         Some(it.throughput)
     }),
-    ("Latency, 99th percentile (ms)", |it| Some(it.p99_ms)),
+    ("Latency, 99th percentile (ms)", |it| it.p99_ms),
     ("Longest outage (ms)", |it| it.outage_ms),
     (
         "Longest time until writes resumed after a fault (ms)",

@@ -11,7 +11,7 @@ use ordeal_store::verdict::{DaemonExit, Property, PropertyKind, Sighting};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, NodeState};
 use super::faults::FaultView;
 use super::proof::last_response;
 use super::suspects::{before_proof, since_write};
@@ -263,8 +263,8 @@ impl Cluster {
     }
 }
 
-fn with_state(node: &str, state: &str) -> String {
-    match state {
+fn with_state(node: &str, state: &NodeState) -> String {
+    match state.words.as_str() {
         "" => node.to_owned(),
         state => format!("{node} ({state})"),
     }

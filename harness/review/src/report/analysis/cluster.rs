@@ -45,6 +45,13 @@ fn role_at(roles: &[Role], at_ns: u64) -> Option<&Role> {
     roles[..roles.partition_point(|role| role.start_ns <= at_ns)].last()
 }
 
+pub(crate) struct NodeState {
+    /// Such as `cut off, still leading`. Empty if nothing is known.
+    pub words: String,
+    /// True if the node is under a fault, or has no settled role.
+    pub is_troubled: bool,
+}
+
 impl Cluster {
     /// Reads the polls of the nodes. If they traced their role changes, those are more exact.
     pub(crate) fn read(folder: &Path) -> Self {
@@ -157,7 +164,7 @@ impl Cluster {
     }
 
     /// The state of the node that gave an answer. `ops` should include the invocation.
-    pub(crate) fn state_at_answer(&self, answer: &Op, ops: &[Op]) -> String {
+    pub(crate) fn state_at_answer(&self, answer: &Op, ops: &[Op]) -> NodeState {
         let invocation = ops.iter().rfind(|op| {
             op.type_ == Type::Invoke && op.process == answer.process && op.index <= answer.index
         });
@@ -166,8 +173,8 @@ impl Cluster {
         self.state(node, since_ns, answer.time)
     }
 
-    /// A node's role during a period and its faults at the end of it, such as `cut off, still leading`.
-    pub(crate) fn state(&self, node: &str, since_ns: u64, at_ns: u64) -> String {
+    /// A node's role during a period, and its faults at the end of it.
+    pub(crate) fn state(&self, node: &str, since_ns: u64, at_ns: u64) -> NodeState {
         let active = self.faults.iter().filter(|fault| fault.is_active(at_ns));
         let partition = active.clone().find(|fault| fault.cut_off.contains(node));
         let link = partition.map(|fault| {
@@ -177,19 +184,25 @@ impl Cluster {
                 "being cut off"
             }
         });
-        let role = match (link, self.seen(node, since_ns, at_ns)) {
+        let seen = self.seen(node, since_ns, at_ns);
+        let role = match (link, seen) {
             (Some(_), Some(Seen::Steady(LEADER))) => Some("still leading".to_owned()),
             (Some(_), Some(role)) if !role.may_lead() => None,
             (_, role) => role.map(|role| role.to_string()),
         };
         let mut state: Vec<String> = link.map(str::to_owned).into_iter().chain(role).collect();
         let others = active.filter(|fault| fault.grudge.is_empty() && fault.affects(node));
+        let is_unsettled = seen.is_some_and(|it| !it.is_settled());
+        let is_troubled = link.is_some() || others.clone().next().is_some() || is_unsettled;
         state.extend(others.map(|fault| match fault.outage {
             // The node has answered, so it is back, although the healing is not over.
             Some(Outage::Down) if fault.verified_ns < at_ns => "just restarted".into(),
             _ => format!("{} fault", fault.kind),
         }));
-        state.join(", ")
+        NodeState {
+            words: state.join(", "),
+            is_troubled,
+        }
     }
 
     /// The nodes that a partition leaves without a majority of the voters.

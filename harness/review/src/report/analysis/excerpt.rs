@@ -3,6 +3,7 @@
 //! The page has one excerpt each of operations, messages and log lines. An excerpt records the
 //! periods for which it is complete, so the page can say what it left out.
 
+use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use serde::Serialize;
@@ -66,6 +67,14 @@ impl Moments {
     }
 }
 
+/// The arguments of [`Excerpt::offer`].
+pub(crate) struct Offer<R> {
+    pub start_ns: u64,
+    pub end_ns: u64,
+    pub weight: u64,
+    pub row: R,
+}
+
 #[derive(Debug)]
 pub(crate) struct Excerpt {
     moments: Moments,
@@ -99,12 +108,45 @@ impl Excerpt {
     ) {
         self.total += 1;
         let distance = self.moments.distance(start_ns, end_ns) / weight;
-        if self.limit.is_some_and(|limit| distance >= limit) {
-            return;
+        if self.has_room_at(distance) {
+            self.keep(distance, start_ns, self.total, row);
         }
+    }
+
+    /// Like [`Self::offer`] for each, but the nearest come first. So no time goes into rows that later ones would push out.
+    pub(crate) fn offer_all<R: Serialize>(&mut self, offers: &[Offer<R>]) {
+        let first_number = self.total + 1;
+        self.total += offers.len() as u64;
+
+        let distance =
+            |offer: &Offer<R>| self.moments.distance(offer.start_ns, offer.end_ns) / offer.weight;
+        let near = offers
+            .iter()
+            .map(distance)
+            .zip(0..)
+            .filter(|&(distance, _)| self.has_room_at(distance));
+        let mut nearest: BinaryHeap<Reverse<(u64, usize)>> = near.map(Reverse).collect();
+        while let Some(Reverse((distance, position))) = nearest.pop()
+            && self.has_room_at(distance)
+        {
+            let offer = &offers[position];
+            self.keep(
+                distance,
+                offer.start_ns,
+                first_number + position as u64,
+                &offer.row,
+            );
+        }
+    }
+
+    fn has_room_at(&self, distance: u64) -> bool {
+        self.limit.is_none_or(|limit| distance < limit)
+    }
+
+    fn keep(&mut self, distance: u64, start_ns: u64, number: u64, row: &impl Serialize) {
         let row = script_json(row);
         self.bytes += row.len() + 1;
-        self.rows.push((distance, start_ns, self.total, row));
+        self.rows.push((distance, start_ns, number, row));
         while self.bytes > self.bytes_max
             && let Some((distance, _, _, row)) = self.rows.pop()
         {
@@ -166,9 +208,15 @@ mod tests {
         ) {
             let moments = Moments::new(major, minor);
             let mut excerpt = Excerpt::new(&moments, 200);
-            for (number, &(start, length, weight)) in rows.iter().enumerate() {
-                excerpt.offer([start, start + length], weight, &number);
+            let offers = rows.iter().enumerate().map(|(row, &(start_ns, length, weight))| Offer {
+                start_ns, end_ns: start_ns + length, weight, row
+            });
+            let offers: Vec<_> = offers.collect();
+            let (singly, together) = offers.split_at(50);
+            for offer in singly {
+                excerpt.offer([offer.start_ns, offer.end_ns], offer.weight, &offer.row);
             }
+            excerpt.offer_all(together);
             let json = excerpt.view().rows;
             prop_assert!(json.get().len() <= 202);
             let kept: Vec<usize> = serde_json::from_str(json.get()).unwrap();

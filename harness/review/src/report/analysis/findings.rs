@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::reported;
+use super::steps::is_listed;
 use crate::report::text::{clip, count};
 
 const OPERATION_BYTES_MAX: usize = 300;
@@ -135,13 +136,8 @@ pub fn paragraphs(property: &Property, first: Room, others: Room) -> Vec<Paragra
 
 /// The explanation without the steps that only list one of the operations again.
 fn steps_beyond_operations(finding: &Finding) -> Vec<String> {
-    let is_listed = |step: &String| {
-        finding.operations.iter().any(|operation| {
-            let start = format!("process {}: {}", operation.process, operation.f);
-            !finding.orders.is_empty() && step.starts_with(&start)
-        })
-    };
-    let steps = finding.explanation.iter().filter(|step| !is_listed(step));
+    let steps = finding.explanation.iter();
+    let steps = steps.filter(|step| !is_listed(step, finding));
     let steps = steps.map(|step| match step.strip_suffix(':') {
         Some(introduction) if !finding.orders.is_empty() => format!("{introduction}."),
         _ => step.clone(),

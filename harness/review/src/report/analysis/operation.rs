@@ -2,15 +2,17 @@
 
 use std::borrow::Cow;
 
-use ordeal_checker::history::{History, Op, Process, Type, ValueId};
+use ordeal_checker::history::{Op, Process, Type};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
+use super::transaction::Transaction;
 use crate::report::text::{clip, seconds};
 
 const NAME_BYTES_MAX: usize = 60;
 const VALUE_BYTES_MAX: usize = 300;
+const KEYS_MAX: usize = 50;
 
 /// Errors of conditional operations whose condition was false: another value, a lock that is held.
 /// The system worked as it should, so the report counts them as answered.
@@ -20,7 +22,7 @@ pub(crate) const CONDITION_ERRORS: [&str; 2] = ["mismatch", "held"];
 #[derive(Deserialize)]
 pub(crate) struct Line<'a> {
     #[serde(default)]
-    index: u64,
+    pub index: u64,
     pub time: u64,
     pub process: Process,
     #[serde(rename = "type")]
@@ -28,11 +30,11 @@ pub(crate) struct Line<'a> {
     #[serde(borrow)]
     pub f: Cow<'a, str>,
     #[serde(borrow, default, deserialize_with = "unparsed")]
-    key: Cow<'a, str>,
+    pub key: Cow<'a, str>,
     #[serde(borrow, default, deserialize_with = "unparsed")]
     pub value: Cow<'a, str>,
-    error: Option<String>,
-    node: Option<String>,
+    pub error: Option<String>,
+    pub node: Option<String>,
 }
 
 fn unparsed<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Cow<'de, str>, D::Error> {
@@ -41,30 +43,6 @@ fn unparsed<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Cow<'de, str>,
 }
 
 impl<'a> Line<'a> {
-    pub(crate) fn of(history: &'a History, row: usize) -> Self {
-        let op = history.row(row);
-        let json = |id: ValueId| {
-            if id.is_null() {
-                Cow::default()
-            } else {
-                history.values().json(id)
-            }
-        };
-        Line {
-            index: history.index(row),
-            time: op.time,
-            process: op.process,
-            type_: op.type_,
-            f: op.f.into(),
-            key: json(op.key),
-            value: json(op.value),
-            error: history.error(row),
-            node: history
-                .node(row)
-                .map(|id| json(id).trim_matches('"').to_owned()),
-        }
-    }
-
     pub(crate) fn from_op(op: &'a Op) -> Self {
         let json = |value: &Value| match value {
             Value::Null => Cow::default(),
@@ -82,6 +60,10 @@ impl<'a> Line<'a> {
             node: op.node.clone(),
         }
     }
+
+    fn transaction(&self) -> Option<Transaction> {
+        (self.f == "txn").then(|| Transaction::new(&self.value))?
+    }
 }
 
 #[derive(Debug)]
@@ -98,12 +80,19 @@ pub(crate) struct Operation {
     result: String,
     pub outcome: Type,
     pub error: String,
+    /// The keys of a transaction. Its argument and its result are then its steps in words.
+    keys: Option<Vec<String>>,
 }
 
 impl Operation {
     /// An operation whose outcome is not known yet.
     pub(crate) fn invoke(line: &Line<'_>) -> Self {
         let key = line.key.trim_matches('"');
+        let transaction = line.transaction();
+        let keys = transaction.as_ref().map(|it| {
+            let keys = it.keys.iter().take(KEYS_MAX);
+            keys.map(|key| clip(key, NAME_BYTES_MAX)).collect()
+        });
         Self {
             index: line.index,
             start_ns: line.time,
@@ -112,17 +101,18 @@ impl Operation {
             node: clip(line.node.as_deref().unwrap_or_default(), NAME_BYTES_MAX),
             f: clip(&line.f, NAME_BYTES_MAX),
             key: clip(key, NAME_BYTES_MAX),
-            argument: value(line),
+            argument: value(line, transaction.as_ref()),
             result: String::new(),
             outcome: Type::Info,
             error: String::new(),
+            keys,
         }
     }
 
     pub(crate) fn complete(&mut self, line: &Line<'_>) {
         self.end_ns = Some(line.time);
         self.outcome = line.type_;
-        self.result = value(line);
+        self.result = value(line, line.transaction().as_ref());
         self.error = clip(line.error.as_deref().unwrap_or_default(), VALUE_BYTES_MAX);
         // A client that follows the leader can get its answer from a different node.
         if let Some(node) = &line.node {
@@ -130,10 +120,48 @@ impl Operation {
         }
     }
 
+    pub(crate) fn sample(&self) -> Sample<'_> {
+        Sample {
+            start_ns: self.start_ns,
+            end_ns: self.end_ns,
+            outcome: self.outcome,
+            f: self.f.as_str().into(),
+            node: self.node.as_str().into(),
+            error: self.error.as_str().into(),
+        }
+    }
+}
+
+/// What the charts and tables need of an operation.
+pub(crate) struct Sample<'a> {
+    pub start_ns: u64,
+    /// None if it never completed.
+    pub end_ns: Option<u64>,
+    pub outcome: Type,
+    pub f: Cow<'a, str>,
+    pub node: Cow<'a, str>,
+    pub error: Cow<'a, str>,
+}
+
+impl Sample<'_> {
+    /// With its texts as short as those of an [`Operation`].
+    pub(crate) fn clipped(mut self) -> Self {
+        for (text, bytes_max) in [
+            (&mut self.f, NAME_BYTES_MAX),
+            (&mut self.node, NAME_BYTES_MAX),
+            (&mut self.error, VALUE_BYTES_MAX),
+        ] {
+            if text.len() > bytes_max {
+                *text = clip(text, bytes_max).into();
+            }
+        }
+        self
+    }
+
     /// True if the operation succeeded, or if only its condition was false.
     pub(crate) fn is_answered(&self) -> bool {
         match self.outcome {
-            Type::Fail => CONDITION_ERRORS.contains(&self.error.as_str()),
+            Type::Fail => CONDITION_ERRORS.contains(&&*self.error),
             outcome => outcome == Type::Ok,
         }
     }
@@ -143,8 +171,9 @@ impl Operation {
     }
 }
 
-fn value(line: &Line<'_>) -> String {
-    clip(&line.value, VALUE_BYTES_MAX)
+fn value(line: &Line<'_>, transaction: Option<&Transaction>) -> String {
+    let text = transaction.map_or(&*line.value, |it| &it.words);
+    clip(text, VALUE_BYTES_MAX)
 }
 
 /// A list, which takes half the space of an object. `toOperation` in `data.js` reads it.
@@ -162,6 +191,7 @@ impl Serialize for Operation {
             &self.result,
             self.outcome,
             &self.error,
+            &self.keys,
         );
         row.serialize(serializer)
     }

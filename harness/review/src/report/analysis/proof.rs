@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use ordeal_checker::findings::{Dependency, Finding, PartialOrder, Transaction};
+use ordeal_checker::findings::{Dependency, Finding, Transaction};
 use ordeal_checker::history::{Op, Process, Type};
 use ordeal_store::verdict::Property;
 use serde::Serialize;
@@ -11,10 +11,10 @@ use serde_json::Value;
 use super::cluster::Cluster;
 use super::findings::{operations, qualifier, shortened};
 use super::operation::{Line, Operation};
+use super::steps::{Names, Step};
 use crate::report::text::text;
 
 const BARS_MAX: usize = 60;
-const LIST_VALUES_MAX: usize = 8;
 const STEPS_MAX: usize = 150;
 
 #[derive(Debug, Default, Serialize)]
@@ -22,7 +22,7 @@ pub(crate) struct Proof {
     title: String,
     /// How often it was found, and why it is no violation, if it is none.
     qualifier: String,
-    steps: Vec<String>,
+    steps: Vec<Step>,
     /// The operations in words, with their clients and times.
     operations: Vec<String>,
     bars: Vec<Bar>,
@@ -30,8 +30,6 @@ pub(crate) struct Proof {
     /// The checker's names for the transactions, and the dependencies between them.
     transactions: Vec<Transaction>,
     dependencies: Vec<Arrow>,
-    /// The longest legal orders of the operations, and where each gets stuck.
-    orders: Vec<PartialOrder>,
 }
 
 /// A dependency with its values as text, because JavaScript rounds large integers.
@@ -61,9 +59,12 @@ impl Arrow {
 #[derive(Debug, Serialize)]
 struct Bar {
     operation: Operation,
-    end_index: Option<u64>,
+    #[serde(flatten)]
+    names: Names,
     /// The state of the node when it answered, such as `cut off, still leading`.
     state: String,
+    /// True if the node was under a fault then, or was changing its role.
+    is_troubled: bool,
     /// True for the operation that no order explains.
     impossible: bool,
 }
@@ -83,7 +84,10 @@ pub(crate) fn proofs(property: &Property, cluster: &Cluster) -> Vec<Proof> {
     if !steps.is_empty() && findings.iter().all(|it| it.explanation != *steps) {
         proofs.push(Proof {
             title: "Details".to_owned(),
-            steps: shortened(steps, STEPS_MAX),
+            steps: shortened(steps, STEPS_MAX)
+                .into_iter()
+                .map(Step::unlinked)
+                .collect(),
             ..Proof::default()
         });
     }
@@ -92,7 +96,7 @@ pub(crate) fn proofs(property: &Property, cluster: &Cluster) -> Vec<Proof> {
 
 pub(crate) fn proof(finding: &Finding, cluster: &Cluster) -> Proof {
     let ops = &finding.ops;
-    let mut bars = bars(ops, cluster);
+    let mut bars = bars(finding, cluster);
     let bars_left_out = bars.len().saturating_sub(BARS_MAX);
     bars.drain(..bars_left_out);
     // A search fails at the last response of its counterexample. In a cycle, no single operation is to
@@ -102,53 +106,56 @@ pub(crate) fn proof(finding: &Finding, cluster: &Cluster) -> Proof {
     let is_suspect = |op: &Op| op.type_ == Type::Ok && op.f == "read" && cluster.is_cut_off(op);
     let last = last.filter(|op| is_suspect(op) || !ops.iter().any(is_suspect));
     for bar in &mut bars {
-        bar.impossible = last.is_some_and(|op| bar.end_index == Some(op.index));
+        bar.impossible = last.is_some_and(|op| bar.names.completed == Some(op.index));
     }
+
+    let names: Vec<&Names> = bars.iter().map(|it| &it.names).collect();
+    let mut orders = &finding.orders[..];
+    let steps = shortened(&finding.explanation, STEPS_MAX).into_iter();
+    let steps = steps.map(|it| Step::new(it, &names, &mut orders)).collect();
     Proof {
         title: finding.name.clone(),
         qualifier: qualifier(finding),
-        steps: shortened(&finding.explanation, STEPS_MAX),
+        steps,
         operations: shortened(&operations(finding), BARS_MAX),
         bars,
         bars_left_out,
         transactions: finding.transactions.clone(),
         dependencies: finding.dependencies.iter().map(Arrow::new).collect(),
-        orders: finding.orders.clone(),
     }
-}
-
-/// Shortens each list that a transaction read. Clipping the whole value would merge its steps.
-fn abridged(mut op: Op) -> Op {
-    for step in op.value.as_array_mut().into_iter().flatten() {
-        let read = step.get_mut(2).and_then(Value::as_array_mut);
-        if let Some(list) = read.filter(|list| list.len() > LIST_VALUES_MAX) {
-            let tail = list.len() - 3;
-            list.splice(2..tail, [Value::from("…")]);
-        }
-    }
-    op
 }
 
 /// Pairs each invocation with its completion.
-fn bars(ops: &[Op], cluster: &Cluster) -> Vec<Bar> {
+fn bars(finding: &Finding, cluster: &Cluster) -> Vec<Bar> {
+    let ops = &finding.ops;
     let mut bars: Vec<Bar> = Vec::new();
     let mut open: HashMap<Process, usize> = HashMap::new();
-    for op in ops.iter().cloned().map(abridged) {
-        let line = Line::from_op(&op);
+    for op in ops {
+        let line = Line::from_op(op);
         if op.type_ == Type::Invoke {
             open.insert(op.process, bars.len());
+            let mut transactions = finding.transactions.iter();
+            let transaction = transactions.find(|it| it.invoked == Some(op.index));
             bars.push(Bar {
                 operation: Operation::invoke(&line),
-                end_index: None,
+                names: Names {
+                    transaction: transaction.map(|it| it.name.clone()),
+                    invoked: op.index,
+                    completed: None,
+                    process: op.process,
+                },
                 state: String::new(),
+                is_troubled: false,
                 impossible: false,
             });
         } else if let Some(position) = open.remove(&op.process) {
             let bar = &mut bars[position];
             bar.operation.complete(&line);
-            bar.end_index = Some(op.index);
+            bar.names.completed = Some(op.index);
             if op.type_ == Type::Ok {
-                bar.state = cluster.state_at_answer(&op, ops);
+                let state = cluster.state_at_answer(op, ops);
+                bar.state = state.words;
+                bar.is_troubled = state.is_troubled;
             }
         }
     }

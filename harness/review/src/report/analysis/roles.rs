@@ -7,6 +7,7 @@
 use std::fmt;
 
 pub(super) const LEADER: &str = "leader";
+const SETTLED: [&str; 4] = [LEADER, "non-leader", "follower", "learner"];
 
 /// A poll of a node.
 #[derive(Clone, Copy, Debug)]
@@ -46,6 +47,14 @@ impl Seen {
             }
         }
         Some(Self::Last(before))
+    }
+
+    /// False during an election, and for a node that is no member.
+    pub(super) fn is_settled(self) -> bool {
+        match self {
+            Self::Steady(role) | Self::Last(role) => SETTLED.contains(&role),
+            Self::Changing(..) => false,
+        }
     }
 
     pub(super) fn may_lead(self) -> bool {

@@ -8,7 +8,7 @@ use ordeal_checker::history::Type;
 use ordeal_store::verdict::{Latency, Outcomes};
 use serde::Serialize;
 
-use super::operation::Operation;
+use super::operation::Sample;
 use crate::report::text::duration_us;
 
 #[derive(Debug, Default)]
@@ -40,7 +40,7 @@ pub(crate) struct Columns {
 }
 
 impl Series {
-    pub(crate) fn add(&mut self, operation: &Operation, bucket_ns: u64) {
+    pub(crate) fn add(&mut self, operation: &Sample, bucket_ns: u64) {
         self.outcomes.add(one(operation.outcome));
         let Some(end_ns) = operation.end_ns else {
             return;

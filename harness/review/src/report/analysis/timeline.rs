@@ -1,16 +1,17 @@
 //! Everything that a report takes from the history, in one pass and in bounded memory.
 
 use std::collections::{BTreeMap, HashMap};
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
-use ordeal_checker::history::{self, Process, ReadOptions, Type, segments};
+use ordeal_checker::history::{self, Process, ReadOptions, Type, jsonl, segments};
 use ordeal_store::verdict::{Figures, Headline, Outcomes};
 
-use super::excerpt::{Excerpt, Moments};
+use super::excerpt::{Excerpt, Moments, Offer};
 use super::faults::FaultLog;
-use super::operation::{CONDITION_ERRORS, Line, Operation};
+use super::operation::{CONDITION_ERRORS, Line, Operation, Sample};
+use super::part::{Part, Rows};
 use super::series::{Series, one};
 
 const BUCKETS_MAX: u64 = 360;
@@ -24,6 +25,9 @@ const SERIES_MAX: usize = 16;
 const OPERATION_BYTES_MAX: usize = 3_000_000;
 /// Failures and timeouts are kept at this many times the distance of other operations.
 const ERROR_WEIGHT: u64 = 30;
+
+/// A file is read in parts of this size. The larger they are, the fewer rows are kept only for a while.
+const PART_BYTES: u64 = 32 << 20;
 
 /// A summary of a history. Times are nanoseconds since the start of the run.
 #[derive(Debug)]
@@ -42,6 +46,7 @@ pub(crate) struct Timeline {
     pub(crate) worked_ns: u64,
     /// Lines that could not be parsed. If the harness was killed, the last line is incomplete.
     pub unreadable: u64,
+    /// The operations that are still open after the last part.
     pending: HashMap<Process, Operation>,
 }
 
@@ -50,12 +55,19 @@ impl Timeline {
     pub(crate) fn read(path: &Path, worked_ns: Option<u64>, moments: &Moments) -> Result<Self> {
         let timeline = Self::new(worked_ns, moments);
         let filled = match std::fs::File::open(path.join(segments::FILE)) {
-            Ok(file) => timeline.fill(BufReader::with_capacity(1 << 20, file)),
+            Ok(file) => timeline.fill(BufReader::new(file), PART_BYTES),
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
             Err(_) if segments::exists(path) => timeline.fill_from_segments(path),
             Err(_) => Ok(timeline),
         };
         filled.with_context(|| format!("cannot read {}", path.display()))
+    }
+
+    /// The timeline of a whole history that is in memory.
+    pub(crate) fn of(history: Part, moments: &Moments) -> Self {
+        let mut timeline = Self::new(None, moments);
+        timeline.add_part(history);
+        timeline.finish()
     }
 
     /// Answered operations per second, without the final reads.
@@ -94,18 +106,32 @@ impl Timeline {
         }
     }
 
-    fn fill(mut self, mut reader: impl BufRead) -> std::io::Result<Self> {
+    fn fill(mut self, mut reader: impl BufRead, part_bytes: u64) -> std::io::Result<Self> {
         let mut text = Vec::new();
-        while reader.read_until(b'\n', &mut text)? > 0 {
-            match serde_json::from_slice(&text) {
-                Ok(line) => self.add_line(&line),
-                // The header.
-                Err(_) if text.starts_with(b"{\"ordeal\"") => {}
-                Err(_) => self.unreadable += 1,
-            }
+        while Read::take(&mut reader, part_bytes).read_to_end(&mut text)? > 0 {
+            reader.read_until(b'\n', &mut text)?;
+            self.add_text(&text);
             text.clear();
         }
         Ok(self.finish())
+    }
+
+    /// The checker's scanner is fast, but stops at any unusual line, such as one with an escape, or one that is damaged.
+    fn add_text(&mut self, mut text: &[u8]) {
+        loop {
+            let (usual, length) = jsonl::scan_lines(text);
+            self.add_part(Part::recorded(&usual));
+            let Some(unusual) = text[length..].split_inclusive(|&byte| byte == b'\n').next() else {
+                return;
+            };
+            match serde_json::from_slice(unusual) {
+                Ok(line) => self.add_line(&line),
+                // The header.
+                Err(_) if unusual.starts_with(b"{\"ordeal\"") => {}
+                Err(_) => self.unreadable += 1,
+            }
+            text = &text[length + unusual.len()..];
+        }
     }
 
     fn fill_from_segments(mut self, run: &Path) -> std::io::Result<Self> {
@@ -114,9 +140,7 @@ impl Timeline {
             ..ReadOptions::default()
         };
         history::read_parts(&mut history::open(run)?.0, options, 0, &mut |part| {
-            for row in 0..part.len() {
-                self.add_line(&Line::of(&part, row));
-            }
+            self.add_part(Part::recorded(&part));
             Ok(())
         })
         .map_err(std::io::Error::other)?;
@@ -134,11 +158,41 @@ impl Timeline {
         self
     }
 
-    fn add_line(&mut self, line: &Line<'_>) {
-        self.end_ns = self.end_ns.max(line.time);
-        while self.end_ns / self.bucket_ns >= BUCKETS_MAX {
+    fn add_part(&mut self, part: Part) {
+        // By process: the row of its invocation.
+        let mut open: BTreeMap<Process, usize> = BTreeMap::new();
+        let mut offers = Vec::new();
+        for (row, op) in part.history.rows().enumerate() {
+            self.advance_to(part.time(row));
+            if op.type_ == Type::Invoke && op.process != Process::Nemesis {
+                open.insert(op.process, row);
+            } else if let Some(invoked) = open.remove(&op.process) {
+                let rows = Rows {
+                    part: &part,
+                    invoked,
+                    completed: row,
+                };
+                offers.push(self.count(&rows.sample(), rows));
+            } else {
+                self.add_line(&part.line(row));
+            }
+        }
+
+        self.operations.offer_all(&offers);
+        for row in open.into_values() {
+            self.add_line(&part.line(row));
+        }
+    }
+
+    fn advance_to(&mut self, time_ns: u64) {
+        self.end_ns = self.end_ns.max(time_ns);
+        while self.end_ns / BUCKETS_MAX >= self.bucket_ns {
             self.merge_buckets();
         }
+    }
+
+    fn add_line(&mut self, line: &Line<'_>) {
+        self.advance_to(line.time);
         if line.process == Process::Nemesis {
             self.faults.add(line);
             return;
@@ -154,16 +208,23 @@ impl Timeline {
     }
 
     fn add(&mut self, operation: &Operation) {
+        let offer = self.count(&operation.sample(), operation);
+        self.operations
+            .offer([offer.start_ns, offer.end_ns], offer.weight, operation);
+    }
+
+    /// Counts an operation, and weighs its row for the excerpt.
+    fn count<R>(&mut self, operation: &Sample, row: R) -> Offer<R> {
         self.all.add(operation, self.bucket_ns);
         series(&mut self.functions, &operation.f).add(operation, self.bucket_ns);
         if !operation.node.is_empty() {
             series(&mut self.nodes, &operation.node).add(operation, self.bucket_ns);
         }
-        let error = &operation.error;
+        let error: &str = &operation.error;
         if !error.is_empty() && (self.errors.len() < ERRORS_MAX || self.errors.contains_key(error))
         {
             self.errors
-                .entry(error.clone())
+                .entry(error.to_owned())
                 .or_default()
                 .add(one(operation.outcome));
         }
@@ -176,8 +237,12 @@ impl Timeline {
         } else {
             ERROR_WEIGHT
         };
-        self.operations
-            .offer([operation.start_ns, end_ns], weight, operation);
+        Offer {
+            start_ns: operation.start_ns,
+            end_ns,
+            weight,
+            row,
+        }
     }
 
     fn merge_buckets(&mut self) {
@@ -215,8 +280,15 @@ impl Timeline {
 }
 
 fn series<'a>(all: &'a mut BTreeMap<String, Series>, name: &str) -> &'a mut Series {
-    let has_room = all.len() < SERIES_MAX || all.contains_key(name);
-    let name = if has_room { name } else { "others" };
+    // Nearly every name is known, and then needs no copy.
+    if all.contains_key(name) {
+        return all.get_mut(name).expect("it is known");
+    }
+    let name = if all.len() < SERIES_MAX {
+        name
+    } else {
+        "others"
+    };
     all.entry(name.to_owned()).or_default()
 }
 
@@ -224,16 +296,59 @@ fn series<'a>(all: &'a mut BTreeMap<String, Series>, name: &str) -> &'a mut Seri
 mod tests {
     use std::fmt::Write as _;
 
+    use ordeal_checker::history::generate::{Recipe, generate};
     use serde_json::json;
 
     use super::*;
 
     const SECOND: u64 = 1_000_000_000;
 
-    fn read(text: &str) -> Timeline {
+    fn read_in_parts(text: &str, part_bytes: u64) -> Timeline {
         Timeline::new(None, &Moments::default())
-            .fill(text.as_bytes())
+            .fill(text.as_bytes(), part_bytes)
             .expect("reading from memory")
+    }
+
+    fn read(text: &str) -> Timeline {
+        read_in_parts(text, PART_BYTES)
+    }
+
+    #[test]
+    fn the_timeline_is_the_same_wherever_the_history_is_cut() {
+        let recipe = Recipe {
+            operations: 500,
+            unknown: 0.05,
+            cas: 0.3,
+            values: Some(3),
+            ..Recipe::default()
+        };
+        let mut text = String::new();
+        for mut op in generate(&recipe).ops() {
+            op.time = op.index * SECOND / 100;
+            op.node = Some(format!("n{}", op.index % 3));
+            op.error = op.error.map(|error| {
+                if op.index % 2 == 0 {
+                    format!("\"{error}\"")
+                } else {
+                    error
+                }
+            });
+            let _ = writeln!(text, "{}", serde_json::to_string(&op).unwrap());
+        }
+
+        let shown = |part_bytes| {
+            let timeline = read_in_parts(&text, part_bytes);
+            let series = timeline.nodes.iter().chain(&timeline.functions);
+            let series: Vec<_> = series
+                .map(|(name, it)| (name, it.columns(timeline.bucket_ns)))
+                .collect();
+            json!([series, timeline.errors, timeline.operations.view()])
+        };
+        let whole = shown(PART_BYTES);
+        assert_eq!(whole[2]["total"], 500);
+        for part_bytes in [1, 500, 5_000] {
+            assert_eq!(shown(part_bytes), whole, "parts of {part_bytes} bytes");
+        }
     }
 
     #[test]

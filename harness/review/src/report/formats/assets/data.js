@@ -5,16 +5,9 @@ const run = JSON.parse(document.getElementById("data").textContent);
 /** `timed` or `untimed` for a history that is not part of a run. */
 const historyFile = document.body.dataset.history;
 const runEnd = (historyFile && run.end) || Math.max(run.end, run.bucket);
-const JSON_STRING = String.raw`"(?:[^"\\]|\\.)*"`;
-const JSON_LIST = String.raw`\[(?:${JSON_STRING}|[^\]"])*\]`;
-/** Matches `["append","k1",3]`. A parser of JSON would round large integers, and fail on a value that was clipped. */
-const TRANSACTION_STEP = new RegExp(
-  String.raw`\["(r|w|append)",(${JSON_STRING}|[^,]*),(${JSON_STRING}|${JSON_LIST}|[^\]]*)\],?`,
-  "g",
-);
-const unquoted = (json) => (json.startsWith('"') ? json.slice(1, -1) : json);
 
-function toOperation([start, end, index, process, node, f, key, argument, result, outcome, error]) {
+function toOperation(row) {
+  const [start, end, index, process, node, f, key, argument, result, outcome, error, keys] = row;
   const isError =
     outcome === "info" || (outcome === "fail" && !run.conditionErrors.includes(error));
   const times = { start, end: end ?? runEnd, isOpen: end === null };
@@ -25,6 +18,7 @@ function toOperation([start, end, index, process, node, f, key, argument, result
     node,
     f,
     key,
+    keys,
     argument,
     result,
     outcome,
@@ -108,6 +102,8 @@ const INITIAL_VIEW = {
   to: runEnd,
   at: run.firstSymptom ?? run.marks[0]?.time ?? faults[0]?.verified ?? runEnd / 2,
   by: "node",
+  // In a run, there are so many operations that they would crowd out the other events.
+  events: historyFile ? "cluster logs messages operations" : "cluster logs messages",
   section: "",
   search: "",
   log: "",
@@ -152,10 +148,7 @@ const isSelected = (operation) =>
 
 /** The values that a filter compares with. A transaction has several keys. */
 function valuesOf(operation, name) {
-  if (name !== "key" || operation.f !== "txn") return [operation[name]];
-  return (operation.keys ??= [...operation.argument.matchAll(TRANSACTION_STEP)].map((step) =>
-    unquoted(step[2]),
-  ));
+  return name === "key" && operation.keys ? operation.keys : [operation[name]];
 }
 
 /** The parts of the view in which an excerpt may lack rows. */
@@ -182,26 +175,15 @@ function duration(seconds) {
 }
 
 /** `k3: read → 17`. Values stay JSON text, because parsing would round large integers. */
-function operationLabel({ f, key, argument, result, outcome }) {
+function operationLabel({ f, key, keys, argument, result, outcome }) {
   let label = argument ? `${f} ${argument}` : f;
-  if (f === "txn") label = transactionLabel(result || argument);
+  if (keys) label = result || argument;
   else if (outcome === "ok" && (!argument || (result && result !== argument)))
     label += ` → ${result || "nothing"}`;
   // Of a long list, the last elements matter most.
   label = label.replace(/\[(\d+,\d+),(?:[\d…]+,){4,}(\d+,\d+,\d+)\]/g, "[$1,…,$2]");
   const suffix = { ok: "", fail: " (failed)", info: " (outcome unknown)" }[outcome];
   return (key ? `${key}: ` : "") + label + suffix;
-}
-
-function transactionLabel(json) {
-  const words = (_, f, key, value) =>
-    ({
-      r: `read ${unquoted(key)} → ${value}; `,
-      w: `write ${unquoted(key)} = ${value}; `,
-      append: `append ${value} to ${unquoted(key)}; `,
-    })[f];
-  const steps = json.slice(1, -1).replaceAll('"…"', "…");
-  return steps.replace(TRANSACTION_STEP, words).replace(/; $/, "");
 }
 
 function operationDetails(operation) {

@@ -19,19 +19,19 @@ function clusterEvents() {
 }
 
 const eventSources = [
-  { name: "cluster", rows: clusterEvents(), isOn: true },
-  { name: "logs", rows: logs, isOn: true },
-  { name: "messages", rows: messages, isOn: true, label: messageLabel },
+  { name: "cluster", rows: clusterEvents() },
+  { name: "logs", rows: logs },
+  { name: "messages", rows: messages, label: messageLabel },
   {
     name: "operations",
     rows: operations,
-    // There are so many that they would crowd out the rest.
-    isOn: Boolean(historyFile),
     filter: isSelected,
     label: (it) =>
       `client ${it.process}: ${operationLabel(it)}, ${duration(it.end - it.start)} ${it.error}`,
   },
 ].filter((source) => source.rows.length > 0);
+
+const isListed = (source) => view.events.split(" ").includes(source.name);
 
 /** The rows just before and after the cursor. */
 function nearCursor(rows) {
@@ -42,7 +42,7 @@ function nearCursor(rows) {
 
 function eventRows() {
   const events = eventSources
-    .filter((source) => source.isOn)
+    .filter(isListed)
     .flatMap((source) => {
       const rows = nearCursor(source.rows.filter(source.filter ?? involvesSelectedNode));
       return rows.map((row) => ({
@@ -83,16 +83,13 @@ function eventList() {
   };
   viewListeners.push(render);
   const switches = eventSources.map((source) => {
-    const onchange = (event) => {
-      source.isOn = event.target.checked;
-      render();
+    const onchange = () => {
+      const chosen = eventSources.filter((it) => (it === source ? input.checked : isListed(it)));
+      updateView({ events: chosen.map((it) => it.name).join(" ") });
     };
-    return el(
-      "label",
-      {},
-      el("input", { type: "checkbox", name: source.name, checked: source.isOn, onchange }),
-      source.name,
-    );
+    const input = el("input", { type: "checkbox", name: source.name, onchange });
+    viewListeners.push(() => (input.checked = isListed(source)));
+    return el("label", {}, input, source.name);
   });
   return el("figure", { id: "events" }, el("figcaption", {}, title, ...switches), states, table);
 }

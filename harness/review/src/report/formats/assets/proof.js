@@ -5,14 +5,14 @@ const percent = (share) => `${100 * share}%`;
 function drawProof(panel, proof) {
   const bars = proof.bars.map(({ operation, ...rest }) => ({ ...toOperation(operation), ...rest }));
   if (bars.length === 0) return;
-  for (const bar of bars)
-    bar.name = proof.transactions?.find((it) => it.invoked === bar.index)?.name;
   const link = linker();
   const steps = panel.querySelector(".steps");
   if (proof.dependencies?.length) steps.before(dependencyGraph(proof, bars, link));
   steps.before(operationChart(proof, bars, link));
-  linkSteps(steps, bars, link);
-  linkOrders(panel, proof.orders, bars);
+  steps.before(el("h3", {}, "Explanation"));
+  const items = proof.steps.map((step, position) => ({ ...step, element: steps.children[position] }));
+  linkSteps(items, bars, link);
+  linkOrders(panel, items, bars);
 }
 
 /** Returns `link(element, bars)`. Pointing at an element highlights those about the same bars; a click keeps that. */
@@ -36,70 +36,45 @@ function linker() {
   };
 }
 
-/** The checker refers to operations as `T2`, `op 17` or `process 3`. */
-function mentionedBars(text, bars) {
-  const references = [
-    [/\b(T\d+)\b/g, (bar) => [bar.name]],
-    [/\bop (\d+)/gi, (bar) => [bar.index, bar.end_index]],
-    [/\bprocess (\d+)/gi, (bar) => [bar.process]],
-  ];
-  const found = references.map(([pattern, names]) => {
-    const mentioned = [...text.matchAll(pattern)].map((match) => match[1]);
-    return bars.filter((bar) => names(bar).some((name) => mentioned.includes(String(name))));
-  });
-  return found.find((some) => some.length > 0) ?? [];
-}
-
-function linkSteps(list, bars, link) {
-  list.before(el("h3", {}, "Explanation"));
-  for (const step of list.children) {
-    const mentioned = mentionedBars(step.textContent, bars);
-    if (mentioned.length === 0) continue;
-    step.textContent = step.textContent.replace(/\bprocess(?= \d)/g, "client");
-    // A step that only introduces an operation repeats the drawing.
-    step.hidden =
-      /^(client \d+:|T\d+ \(client )/.test(step.textContent) &&
-      !operationLabel(mentioned[0]).includes("…");
-    link(step, mentioned);
+function linkSteps(steps, bars, link) {
+  for (const step of steps.filter((it) => it.bars.length > 0)) {
+    const mentioned = step.bars.map((position) => bars[position]);
+    // The drawing already introduces an operation, unless its label is abridged.
+    step.element.hidden = step.is_introduction && !operationLabel(mentioned[0]).includes("…");
+    link(step.element, mentioned);
   }
 }
 
 /** Each attempt to order the operations has a step. Pointing at it numbers the bars in that order. */
-function linkOrders(panel, orders, bars) {
-  const steps = [...panel.querySelectorAll(".steps li")].filter((step) =>
-    step.textContent.includes("must take effect"),
-  );
-  if (steps.length === 0 || steps.length > orders.length) return;
+function linkOrders(panel, steps, bars) {
+  const attempts = steps.filter((step) => step.order);
+  if (attempts.length === 0) return;
   const number = (attempt) => {
-    const { order, stuck } = orders[attempt];
+    const { order, stuck } = attempt.order;
     panel.querySelectorAll(".call").forEach((row, position) => {
       const { index } = bars[position];
       row.dataset.turn = index === stuck ? "✗" : order.indexOf(index) + 1 || "";
     });
-    steps.forEach((step, position) => step.classList.toggle("numbered", position === attempt));
+    for (const other of attempts) other.element.classList.toggle("numbered", other === attempt);
   };
-  steps.forEach((step, attempt) => {
+  for (const attempt of attempts) {
     for (const event of ["mouseenter", "focus"])
-      step.addEventListener(event, () => number(attempt));
-  });
+      attempt.element.addEventListener(event, () => number(attempt));
+  }
   panel.querySelector(".tools .lead").append(" The circles show an attempt to order them.");
-  number(0);
+  number(attempts[0]);
 }
 
-function client({ name, process, node, state }) {
+function client({ transaction, process, node, state, is_troubled: isTroubled }) {
   const who = node ? `client ${process} → ${node}` : `client ${process}`;
-  const note = el(
-    /^(last seen as )?((non-)?leader|follower|learner)$/.test(state) ? "small" : "small.alarm",
-    {},
-    state && ` (${state})`,
-  );
-  return el("div.client", {}, el("b", {}, name ? `${name} ` : ""), who, note);
+  const note = el(isTroubled ? "small.alarm" : "small", {}, state && ` (${state})`);
+  return el("div.client", {}, el("b", {}, transaction ? `${transaction} ` : ""), who, note);
 }
 
 /** One row per operation, on an axis of either order or time. */
 function operationChart(proof, bars, link) {
   const starts = bars.map((bar) => [bar.index, bar.start]);
-  const ends = bars.filter((bar) => bar.outcome !== "info").map((bar) => [bar.end_index, bar.end]);
+  const ends = bars.filter((bar) => bar.outcome !== "info").map((bar) => [bar.completed, bar.end]);
   const events = [...starts, ...ends].sort(
     ([a, aTime], [b, bTime]) => (historyFile && aTime - bTime) || a - b,
   );
@@ -166,7 +141,7 @@ function operationChart(proof, bars, link) {
 function beam(bar, scale) {
   const left = scale(bar.index, bar.start);
   // An operation of unknown outcome can take effect at any later time.
-  const right = bar.outcome === "info" ? 1 : scale(bar.end_index, bar.end);
+  const right = bar.outcome === "info" ? 1 : scale(bar.completed, bar.end);
   const label = operationLabel(bar);
   return el(
     "div.span",
@@ -190,7 +165,7 @@ function dependencyLabel({ kind, key, value: before, next: after }, from, to) {
 /** Transactions from top to bottom. Each dependency has a line of its own, so no label covers an arrow. */
 function dependencyGraph({ transactions, dependencies }, bars, link) {
   const barsOf = (...positions) =>
-    bars.filter((bar) => positions.some((it) => transactions[it].name === bar.name));
+    bars.filter((bar) => positions.some((it) => transactions[it].name === bar.transaction));
   const isDirect = ({ from, to }) => to === from + 1;
   const rows = [];
   const cardRows = transactions.map(({ name }, position) => {
