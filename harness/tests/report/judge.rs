@@ -1,8 +1,7 @@
-//! A second reader of stored runs, which shares no code with the report.
-//!
-//! It counts from the history, and compares that with every format and page. It also follows every link of the site and of its export.
+//! Compares every format and page of stored runs with what the [second reader](crate::second_reader) makes of their histories.
+//! Also follows every link of the site and of its export.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -11,6 +10,7 @@ use regex_lite::Regex;
 use serde_json::Value;
 
 use crate::report;
+use crate::second_reader::{Operation, Recording, quantile_us};
 use crate::server::Server;
 use crate::support::{Run, assert_contains, ordeal, read};
 
@@ -44,33 +44,6 @@ pub(crate) fn site_of(release: &str) -> Server {
     server
 }
 
-/// What a history says about its run.
-#[derive(Debug, Default, PartialEq)]
-struct Counted {
-    ok: u64,
-    fail: u64,
-    info: u64,
-    duration_ns: u64,
-}
-
-fn count(history: &str) -> Counted {
-    let (mut counted, mut invoked) = (Counted::default(), 0);
-    // A run that was killed can end within a line.
-    let lines = history.lines().flat_map(serde_json::from_str::<Value>);
-    for line in lines.filter(|it| it["time"].is_u64()) {
-        counted.duration_ns = counted.duration_ns.max(line["time"].as_u64().unwrap());
-        match line["type"].as_str().unwrap() {
-            _ if line["process"] == "nemesis" => {}
-            "invoke" => invoked += 1,
-            "ok" => counted.ok += 1,
-            "fail" => counted.fail += 1,
-            _ => {}
-        }
-    }
-    counted.info = invoked - counted.ok - counted.fail;
-    counted
-}
-
 /// The first group of a pattern in a text, without the commas of a number.
 #[track_caller]
 fn find(text: &str, pattern: &str) -> String {
@@ -78,46 +51,199 @@ fn find(text: &str, pattern: &str) -> String {
     found.unwrap_or_else(|| panic!("no {pattern} in {text:.3000}"))[1].replace(',', "")
 }
 
-fn assert_views_agree(server: &Server, list: &str, run: &Path) {
-    let name = run.file_name().unwrap().to_str().unwrap();
-    let counted = count(&read(&run.join("history.jsonl")));
-    let total = (counted.ok + counted.fail + counted.info).to_string();
-
-    let json: Value = serde_json::from_str(&report(run, "json")).unwrap();
-    let number = |value: &Value| value.as_u64().unwrap();
-    let reported = Counted {
-        ok: number(&json["operations"]["ok"]),
-        fail: number(&json["operations"]["fail"]),
-        info: number(&json["operations"]["info"]),
-        duration_ns: number(&json["duration_ns"]),
+/// Reports round to three digits, and their histograms keep two.
+#[track_caller]
+fn assert_about(shown: Option<f64>, expected: Option<f64>, what: &str) {
+    let is_close = match (shown, expected) {
+        (Some(shown), Some(expected)) => (shown - expected).abs() <= 1.0 + expected * 0.015,
+        _ => shown == expected,
     };
-    assert_eq!(reported, counted, "{name}");
+    assert!(is_close, "{what}: {shown:?} in place of {expected:?}");
+}
 
-    let verdict = json["verdict"].as_str().unwrap();
-    let page = server.get(&format!("/run/{name}/"), "localhost");
-    assert_eq!(find(&page, r#"class="banner (\w+)""#), verdict, "{name}");
-    assert_eq!(find(&page, r"Operations</dt><dd>([\d,]+)"), total, "{name}");
-    for event in json["story"].as_array().unwrap() {
-        let time = format!("{:.1} s", number(&event["time_ns"]) as f64 / 1e9);
-        for text in [&page, &report(run, "text"), &report(run, "markdown")] {
-            assert_contains(text, &[&time]);
+/// The microseconds of a text such as `12.3 ms`. None for a dash.
+fn microseconds(text: &str) -> Option<f64> {
+    let (number, unit) = text.trim().split_once(' ')?;
+    let size = match unit {
+        "µs" => 1.0,
+        "ms" => 1e3,
+        "s" => 1e6,
+        _ => panic!("no unit in {text}"),
+    };
+    Some(number.parse::<f64>().unwrap() * size)
+}
+
+/// All that is shown about one run.
+struct Views {
+    name: String,
+    json: Value,
+    page: String,
+    text: String,
+    markdown: String,
+    junit: String,
+    /// The cells with numbers in its row of the list of runs. Empty if the list folds it away.
+    cells: Vec<String>,
+    state: Option<String>,
+}
+
+impl Views {
+    fn new(server: &Server, list: &str, run: &Path) -> Self {
+        let name = run.file_name().unwrap().to_str().unwrap().to_owned();
+        let row = list.split_once(&format!("value=\"{name}\""));
+        let row = row.map(|(_, rest)| rest.split("</tr>").next().unwrap());
+        let cell = Regex::new(r#"class="n">([^<]+)"#).unwrap();
+        let cells = cell.captures_iter(row.unwrap_or_default());
+        Views {
+            json: serde_json::from_str(&report(run, "json")).unwrap(),
+            page: server.get(&format!("/run/{name}/"), "localhost"),
+            text: report(run, "text"),
+            markdown: report(run, "markdown"),
+            junit: report(run, "junit"),
+            cells: cells.map(|it| it[1].replace(',', "")).collect(),
+            state: row.map(|it| find(it, r#"class="tag (\w+)""#)),
+            name,
         }
     }
 
-    // The list folds the runs of searches away.
-    let Some((_, row)) = list.split_once(&format!("value=\"{name}\"")) else {
-        return;
-    };
-    let (state, operations) = (
-        find(row, r#"class="tag (\w+)""#),
-        find(row, r#"class="n">([^<]+)"#),
-    );
-    if run.join("results.json").exists() {
-        let total = if total == "0" { "–" } else { &total };
-        assert_eq!((&*state, &*operations), (verdict, total), "{name}");
-    } else {
-        assert_eq!((&*state, &*operations), ("unfinished", "–"), "{name}");
+    /// A figure of the summary, which must be the same in all formats that have one.
+    fn figure(&self, title: &str) -> String {
+        let value = find(&self.page, &format!("{title}</dt><dd>([^<]+)"));
+        let value = value.replace("&#x2f;", "/").trim().to_owned();
+        for text in [&self.text, &self.markdown] {
+            let line = find(text, &format!(r"(?m)^[ |]*{title} [ |]*(.*)"));
+            assert!(line.starts_with(&value), "{}: {line}", self.name);
+        }
+        value
     }
+
+    /// The counts and latencies of some operations, against a part of the JSON.
+    fn assert_operations(&self, pointer: &str, operations: &[&Operation]) {
+        let what = format!("{}{pointer}", self.name);
+        let shown = self.json.pointer(pointer).expect(&what);
+        for outcome in ["ok", "fail", "info"] {
+            let count = operations.iter().filter(|it| it.outcome == outcome).count();
+            assert_eq!(shown[outcome], count, "{what}");
+        }
+        for (field, share) in [("p50_us", 0.5), ("p99_us", 0.99)] {
+            assert_about(shown[field].as_f64(), quantile_us(operations, share), &what);
+        }
+    }
+
+    fn assert_figures(&self, recording: &Recording) {
+        let all: Vec<&Operation> = recording.operations.iter().collect();
+        self.assert_operations("/operations", &all);
+        let mut groups: BTreeMap<String, Vec<&Operation>> = BTreeMap::new();
+        for operation in &all {
+            let of_node = operation.node.iter().map(|it| format!("/nodes/{it}"));
+            for pointer in of_node.chain([format!("/functions/{}", operation.f)]) {
+                groups.entry(pointer).or_default().push(operation);
+            }
+        }
+        for (pointer, operations) in &groups {
+            self.assert_operations(pointer, operations);
+        }
+
+        assert_eq!(self.figure("Operations"), all.len().to_string());
+        assert_eq!(self.json["duration_ns"], recording.duration_ns);
+        let duration_us = Some(recording.duration_ns as f64 / 1e3);
+        for (title, expected) in [
+            ("Latency p50", quantile_us(&all, 0.5)),
+            ("Latency max", quantile_us(&all, 1.0)),
+            ("Duration", duration_us),
+        ] {
+            assert_about(microseconds(&self.figure(title)), expected, title);
+        }
+        let seconds: f64 = find(&self.junit, r#" time="([\d.]+)"#).parse().unwrap();
+        assert_about(Some(seconds * 1e6), duration_us, "JUnit");
+    }
+
+    /// Throughput and outages depend on the phases of a run, so only their views are compared.
+    fn assert_row(&self, recording: &Recording, has_ended: bool) {
+        let (throughput, outage) = (self.figure("Throughput"), self.figure("Longest outage"));
+        let outage_us = self.json["longest_outage_ns"].as_f64().unwrap() / 1e3;
+        if let Some(shown) = microseconds(&outage) {
+            assert_about(Some(shown), Some(outage_us), &self.name);
+        }
+        let Some(state) = &self.state else {
+            return;
+        };
+
+        let verdict = self.json["verdict"].as_str().unwrap();
+        assert_eq!(state, if has_ended { verdict } else { "unfinished" });
+        if !has_ended || recording.operations.is_empty() {
+            assert_eq!(self.cells[..4], ["–"; 4], "{}", self.name);
+            return;
+        }
+
+        let all: Vec<&Operation> = recording.operations.iter().collect();
+        assert_eq!(self.cells[0], all.len().to_string(), "{}", self.name);
+        let per_second = throughput.replace("/s", "").replace('k', "e3").parse().ok();
+        assert_about(self.cells[1].parse().ok(), per_second, &self.name);
+        // The list has tenths of a millisecond, and of a second.
+        let tenths = |us: Option<f64>, unit: f64| us.map(|it| it * 10.0 / unit);
+        let p99 = tenths(quantile_us(&all, 0.99), 1e3);
+        assert_about(tenths(microseconds(&self.cells[2]), 1e3), p99, &self.name);
+        let outage = tenths((outage != "unknown").then_some(outage_us), 1e6);
+        assert_about(
+            tenths(microseconds(&self.cells[3]), 1e6),
+            outage,
+            &self.name,
+        );
+    }
+
+    fn assert_verdict(&self) {
+        let verdict = self.json["verdict"].as_str().unwrap();
+        assert_eq!(find(&self.page, r#"class="banner (\w+)""#), verdict);
+        let sign = find(&self.markdown, r"^## (\S+)");
+        assert_eq!(sign == "✅", verdict == "valid", "{}", self.name);
+        assert_eq!(sign == "❌", verdict == "invalid", "{}", self.name);
+        let has_passed = self.junit.contains(r#"failures="0" errors="0""#);
+        assert_eq!(has_passed, verdict == "valid", "{}", self.name);
+
+        for violation in self.json["violations"].as_array().unwrap() {
+            let markdown = self.markdown.replace('\\', "");
+            for text in [&self.page, &self.text, &markdown, &self.junit] {
+                assert_contains(text, &[violation.as_str().unwrap()]);
+            }
+        }
+    }
+
+    /// Each fault has the times of its lines, and the story tells it while it lasted.
+    fn assert_times(&self, recording: &Recording) {
+        let faults = self.json["faults"].as_array().unwrap();
+        let installed: Vec<&Value> = faults.iter().filter(|it| it["installed"] == true).collect();
+        assert_eq!(installed.len(), recording.faults.len(), "{}", self.name);
+        assert_eq!(self.figure("Faults"), installed.len().to_string());
+        let tenths = |ns: u64| Some(ns as f64 / 1e8);
+        for (shown, fault) in installed.iter().zip(recording.faults.values()) {
+            assert_eq!(shown["kind"], fault.kind, "{}", self.name);
+            assert_eq!(shown["start_ns"], fault.began_ns, "{}", self.name);
+            if let Some(healed_ns) = fault.healed_ns {
+                let end_ns = shown["end_ns"].as_u64().unwrap();
+                assert_about(tenths(end_ns), tenths(healed_ns), &self.name);
+            }
+        }
+
+        for event in self.json["story"].as_array().unwrap() {
+            let time_ns = event["time_ns"].as_u64().unwrap();
+            if let Some(fault) = faults.iter().find(|it| it["number"] == event["fault"]) {
+                let [start, end] = ["start_ns", "end_ns"].map(|it| fault[it].as_u64().unwrap());
+                assert!((start..=end).contains(&time_ns), "{}: {event}", self.name);
+            }
+            for text in [&self.page, &self.text, &self.markdown] {
+                assert_contains(text, &[&format!("{:.1} s", time_ns as f64 / 1e9)]);
+            }
+        }
+    }
+}
+
+fn assert_views_agree(server: &Server, list: &str, run: &Path) {
+    let recording = Recording::read(&read(&run.join("history.jsonl")));
+    let views = Views::new(server, list, run);
+    views.assert_verdict();
+    views.assert_figures(&recording);
+    views.assert_times(&recording);
+    views.assert_row(&recording, run.join("results.json").exists());
 }
 
 /// Visits every page that the first one leads to, and returns their paths. `load` gives None for one that is missing.

@@ -4,6 +4,7 @@ mod browser;
 mod fixture;
 mod judge;
 mod page;
+mod second_reader;
 mod server;
 mod site;
 mod states;
