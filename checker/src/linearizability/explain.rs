@@ -25,6 +25,7 @@ use crate::sort::Sort;
 /// If more operations remain, only the last ones are shown, and no orders.
 const SHOWN_OPERATIONS_MAX: usize = 64;
 const SHOWN_ORDERS_MAX: usize = 8;
+const TOLD_ORDERS_MAX: usize = 3;
 const ORDERS_TRIED_MAX: usize = 20_000;
 /// The time limit of the second engine.
 const CONFIRMATION_TIME_MAX: Duration = Duration::from_secs(1);
@@ -161,7 +162,12 @@ pub(crate) fn explain(
         paragraphs.push(format!("Why: {summary}."));
         found.sentence = summary;
     }
-    for order in orders.iter().take(3) {
+    let mut attempts: Vec<PartialOrder> = orders
+        .iter()
+        .map(|it| order_data(space, &described, it))
+        .collect();
+    for (order, attempt) in orders.iter().zip(&mut attempts).take(TOLD_ORDERS_MAX) {
+        attempt.step = Some(paragraphs.len());
         paragraphs.push(order_in_words(space, &described, order, has_past));
     }
     paragraphs.push(
@@ -174,19 +180,11 @@ pub(crate) fn explain(
         }
         .to_owned(),
     );
-    let order_data = |order: &DeadEnd| {
-        let indices = order.order.iter();
-        PartialOrder {
-            order: indices.map(|&it| described[it as usize].index).collect(),
-            stuck: described[order.stuck as usize].index,
-            state: space.show(order.state),
-        }
-    };
     let open = proof.iter().filter(|it| it.completion().is_none());
     let later = open.filter_map(|it| history.later_completion(it.invoke as usize));
     report.explanation = paragraphs;
     report.details.operations = Some(described.iter().map(Described::data).collect());
-    report.details.partial_linearizations = Some(orders.iter().map(order_data).collect());
+    report.details.partial_linearizations = Some(attempts);
     report.details.confirmed_by_second_engine = is_confirmed;
     report.details.cause = Some(Cause {
         name: found.name.to_owned(),
@@ -280,6 +278,16 @@ fn describe_window(
         "{others} may have taken effect meanwhile. With the recorded answers no order is legal \
          either, so a wrong answer can be among them."
     ));
+}
+
+fn order_data(space: &dyn StateSpace, described: &[Described], order: &DeadEnd) -> PartialOrder {
+    let index = |&number: &u32| described[number as usize].index;
+    PartialOrder {
+        order: order.order.iter().map(index).collect(),
+        stuck: index(&order.stuck),
+        state: space.show(order.state),
+        step: None,
+    }
 }
 
 fn order_in_words(

@@ -111,6 +111,9 @@ pub struct PartialOrder {
     /// The state of the object after them.
     #[serde(default)]
     pub state: Value,
+    /// The position of the step of the explanation that tells it, if one does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step: Option<usize>,
 }
 
 /// An operation in a proof that an object is not linearizable.

@@ -49,10 +49,6 @@ const HARMLESS: &[(&str, &str)] = &[
     // The steps of the checker's explanations have no kinds. These leave out the steps that repeat another line.
     (
         "review/src/report/analysis/findings.rs",
-        "step.starts_with(",
-    ),
-    (
-        "review/src/report/analysis/findings.rs",
         "step.strip_suffix(",
     ),
     ("src/cli/commands/check/text.rs", "reason.contains("),

@@ -110,9 +110,13 @@ pub(crate) fn proof(finding: &Finding, cluster: &Cluster) -> Proof {
     }
 
     let names: Vec<&Names> = bars.iter().map(|it| &it.names).collect();
-    let mut orders = &finding.orders[..];
-    let steps = shortened(&finding.explanation, STEPS_MAX).into_iter();
-    let steps = steps.map(|it| Step::new(it, &names, &mut orders)).collect();
+    let order = |position| finding.orders.iter().find(|it| it.step == Some(position));
+    let steps = shortened(&finding.explanation, STEPS_MAX)
+        .into_iter()
+        .enumerate();
+    let steps = steps
+        .map(|(position, text)| Step::new(text, &names, order(position)))
+        .collect();
     Proof {
         title: finding.name.clone(),
         qualifier: qualifier(finding),

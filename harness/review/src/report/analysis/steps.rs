@@ -51,23 +51,17 @@ impl Step {
         }
     }
 
-    /// `orders` has the attempts that no earlier step has told.
-    pub(super) fn new(text: String, bars: &[&Names], orders: &mut &[PartialOrder]) -> Self {
+    pub(super) fn new(text: String, bars: &[&Names], order: Option<&PartialOrder>) -> Self {
         let mentioned = mentioned(&text, bars);
         if mentioned.is_empty() {
             return Step::unlinked(text);
         }
 
-        let is_told = |order: &PartialOrder| text.contains(&format!("(op {}) must", order.stuck));
-        let order = match orders.first() {
-            Some(next) if is_told(next) => orders.split_off_first().cloned(),
-            _ => None,
-        };
         Step {
             is_introduction: INTRODUCTION.is_match(&text),
             text: with_clients(&text),
             bars: mentioned,
-            order,
+            order: order.cloned(),
         }
     }
 }
@@ -113,18 +107,16 @@ fn with_clients(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
-    fn step(text: &str, orders: &mut &[PartialOrder]) -> Step {
+    fn step(text: &str) -> Step {
         let bar = |number: u32| Names {
             transaction: Some(format!("T{number}")),
             invoked: 10 * u64::from(number),
             completed: Some(10 * u64::from(number) + 1),
             process: Process::Client(number),
         };
-        Step::new(text.into(), &[&bar(1), &bar(2), &bar(3)], orders)
+        Step::new(text.into(), &[&bar(1), &bar(2), &bar(3)], None)
     }
 
     #[test]
@@ -135,27 +127,15 @@ mod tests {
             ("Process 3 read it", &[2]),
             ("op 100 and T12 are not shown", &[]),
         ] {
-            assert_eq!(step(text, &mut &[][..]).bars, bars, "{text}");
+            assert_eq!(step(text).bars, bars, "{text}");
         }
     }
 
     #[test]
     fn a_value_is_no_reference_and_keeps_its_text() {
-        let step = step(r#"process 2: write "T1, \"process 3\"""#, &mut &[][..]);
+        let step = step(r#"process 2: write "T1, \"process 3\"""#);
         assert_eq!(step.text, r#"client 2: write "T1, \"process 3\"""#);
         assert_eq!(step.bars, [1]);
         assert!(step.is_introduction);
-    }
-
-    #[test]
-    fn attempts_that_get_stuck_at_one_operation_are_told_apart() {
-        let orders = json!([{"order": [10, 20], "stuck": 30}, {"order": [20, 10], "stuck": 30}]);
-        let orders: Vec<PartialOrder> = serde_json::from_value(orders).unwrap();
-        let untold = &mut &orders[..];
-        assert_eq!(step("Why: op 30 is stale.", untold).order, None);
-        for order in &orders {
-            let told = step("now read (op 30) must take effect, but cannot.", untold);
-            assert_eq!(told.order.as_ref(), Some(order));
-        }
     }
 }

@@ -41,7 +41,10 @@ impl Transaction {
 
 /// None unless the JSON is a list.
 fn elements(json: &str) -> Option<Vec<&str>> {
-    let elements: Vec<&RawValue> = serde_json::from_str(json).ok()?;
+    if !json.starts_with('[') {
+        return None;
+    }
+    let elements: Vec<&RawValue> = serde_json::from_str(json).expect("it was read as JSON");
     Some(elements.into_iter().map(RawValue::get).collect())
 }
 

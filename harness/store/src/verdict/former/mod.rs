@@ -1,4 +1,4 @@
-//! Reads the runs of releases up to 0.3, which stored some facts only as sentences.
+//! Reads the runs of earlier releases, which stored some facts only as sentences.
 //!
 //! This is the only module that reads what Ordeal has written for people. Each function leaves a record alone if it has
 //! its facts.
@@ -8,6 +8,7 @@ mod tests;
 
 use std::sync::LazyLock;
 
+use ordeal_checker::Report;
 use ordeal_nemesis::{Call, Matched, Source};
 use regex_lite::Regex;
 
@@ -130,7 +131,23 @@ pub(super) fn complete_goal(goal: &mut Coverage) {
     };
 }
 
+/// Finds the step of the explanation that tells each attempt to order the operations.
+fn complete_orders(report: &mut Report) {
+    let Some(orders) = &mut report.details.partial_linearizations else {
+        return;
+    };
+    if orders.iter().any(|it| it.step.is_some()) {
+        return;
+    }
+    let steps = report.explanation.iter().enumerate();
+    let told = steps.filter(|(_, step)| step.ends_with("must take effect, but cannot."));
+    for (order, (position, _)) in orders.iter_mut().zip(told) {
+        order.step = Some(position);
+    }
+}
+
 pub(super) fn complete_property(property: &mut Property) {
+    complete_orders(&mut property.report);
     if property.kind != PropertyKind::Workload || property.workload.is_some() {
         return;
     }

@@ -139,3 +139,25 @@ fn a_stored_failure_is_specific_if_it_has_the_servers_words() {
         assert_eq!(failure.is_specific(), is_specific, "{error}");
     }
 }
+
+#[test]
+fn the_steps_that_tell_orders_are_found_again() {
+    use ordeal_checker::history::{Op, Type};
+
+    let ops = [
+        Op::new(0, Type::Invoke, "write", 1),
+        Op::new(0, Type::Ok, "write", 1),
+        Op::new(1, Type::Invoke, "read", ()),
+        Op::new(1, Type::Ok, "read", ()),
+    ];
+    let options = ordeal_checker::Options::default();
+    let report = ordeal_checker::check(&ops.into_iter().collect(), &options);
+
+    let mut stored = report.clone();
+    for order in stored.details.partial_linearizations.as_mut().unwrap() {
+        order.step = None;
+    }
+    assert_ne!(stored, report);
+    complete_orders(&mut stored);
+    assert_eq!(stored, report);
+}
