@@ -107,7 +107,8 @@ impl Views {
 
     /// A figure of the summary, which must be the same in all formats that have one.
     fn figure(&self, title: &str) -> String {
-        let value = find(&self.page, &format!("{title}</dt><dd>([^<]+)"));
+        let figures = &self.page[self.page.find("Operations</dt>").unwrap()..];
+        let value = find(figures, &format!("{title}</dt><dd>([^<]+)"));
         let value = value.replace("&#x2f;", "/").trim().to_owned();
         for text in [&self.text, &self.markdown] {
             let line = find(text, &format!(r"(?m)^[ |]*{title} [ |]*(.*)"));

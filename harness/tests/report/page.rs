@@ -295,7 +295,7 @@ fn every_control_survives_a_reload_and_back_undoes_it() {
     let operate = "(it) => {
         if (it.tagName == 'BUTTON' || it.type == 'checkbox') return it.click();
         if (it.tagName == 'SELECT') it.selectedIndex = 1;
-        else it.value = it.type == 'range' ? it.min : '3';
+        else it.value = '3';
         for (const event of ['input', 'change']) it.dispatchEvent(new Event(event));
     }";
 

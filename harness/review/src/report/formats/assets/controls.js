@@ -71,7 +71,7 @@ function filters() {
   const CHOICES_MAX = 200;
   const field = (name, label, choices) => {
     const properties = { name, onchange: () => updateView({ [name]: input.value }) };
-    const options = () => ["", ...choices].map((value) => el("option", { value }, value || "all"));
+    const options = () => choices.map((value) => el("option", { value }, value || "all"));
     const input =
       choices.length > CHOICES_MAX
         ? el("input", { ...properties, size: 6, placeholder: "all" })
@@ -84,7 +84,7 @@ function filters() {
     name === "node"
       ? nodes
       : unique(operations.flatMap((it) => valuesOf(it, name)).filter(Boolean));
-  const fields = FILTERS.map((name) => field(name, labels[name] ?? name, values(name)));
+  const fields = FILTERS.map((name) => field(name, labels[name] ?? name, ["", ...values(name)]));
   return el("div.tools", {}, ...fields, field("by", "charts by", ["node", "function"]));
 }
 
