@@ -180,6 +180,9 @@ fn a_history_file_gets_a_page_with_its_proof_and_its_timeline() {
             "document.querySelectorAll('.call').length === {}",
             3 * code
         ));
+        let shows_times =
+            r"/\d (s|ms)\b|true time/.test($$('.proof, #explorer').map((it) => it.innerText))";
+        browser.expect(&format!("{shows_times} == {}", !unit.is_empty()));
         browser.expect("!/seed|ordeal replay|Coverage/.test(document.body.innerText)");
     }
 }

@@ -13,7 +13,7 @@ use serde::Serialize;
 
 use super::cluster::{Cluster, NodeState};
 use super::faults::FaultView;
-use super::proof::last_response;
+use super::proof::decisive_response;
 use super::suspects::{before_proof, since_write};
 use crate::report::Report;
 use crate::report::text::{clip, moment_ns};
@@ -62,7 +62,7 @@ impl Circumstances {
         }
         let violations = property.violations();
         let finding = violations.iter().find(|it| !it.ops.is_empty())?;
-        let (ops, last) = (&finding.ops, last_response(&finding.ops)?);
+        let (ops, last) = (&finding.ops, decisive_response(finding)?);
         let since_ns = ops.iter().map(|op| op.time).min()?;
         let before = || before_proof(since_ns, last.time, faults);
         let is_lost = finding.kind == Kind::LostWrite;
@@ -212,6 +212,7 @@ impl Cluster {
             }
         };
         match responses(ops)
+            .filter(|op| op.time <= last.time)
             .filter(|op| op.value != last.value || last.type_ == Type::Fail)
             .max_by_key(|op| op.time)
         {
@@ -292,6 +293,31 @@ mod tests {
     use ordeal_store::verdict::{INVARIANTS, Violation};
 
     use super::*;
+
+    #[test]
+    fn a_write_that_is_acknowledged_after_the_stale_read_is_not_held_against_it() {
+        let ops = [
+            Op::new(0, Type::Invoke, "write", 1),
+            Op::new(0, Type::Ok, "write", 1),
+            Op::new(0, Type::Invoke, "write", 2),
+            Op::new(1, Type::Invoke, "read", ()),
+            Op::new(1, Type::Ok, "read", 2),
+            Op::new(2, Type::Invoke, "read", ()),
+            Op::new(2, Type::Ok, "read", 1),
+            Op::new(0, Type::Ok, "write", 2),
+        ];
+        let timed = ops.into_iter().zip(0..).map(|(mut op, index)| {
+            op.index = index;
+            op.time = index * 1_000_000_000;
+            op
+        });
+        let options = ordeal_checker::Options::default();
+        let finding = &ordeal_checker::check(&timed.collect(), &options).findings()[0];
+        assert_eq!(
+            Cluster::default().contradiction(&finding.ops, decisive_response(finding).unwrap()),
+            "the system returned 1 at 6 s, but the system returned 2 at 4 s."
+        );
+    }
 
     #[test]
     fn a_broken_invariant_names_its_node_and_earlier_faults() {

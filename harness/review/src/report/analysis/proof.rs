@@ -70,11 +70,33 @@ struct Bar {
 }
 
 /// The op that completed the proof of a violation. It can be a failure, such as `empty`.
-pub(crate) fn last_response(ops: &[Op]) -> Option<&Op> {
-    let responses = ops
+///
+/// That is the last response, unless a legal order has room for it: a write can be acknowledged long after a read has seen it.
+pub(crate) fn decisive_response(finding: &Finding) -> Option<&Op> {
+    let ops = &finding.ops;
+    let is_response = |op: &&Op| matches!(op.type_, Type::Ok | Type::Fail);
+    let last = ops
         .iter()
-        .filter(|op| matches!(op.type_, Type::Ok | Type::Fail));
-    responses.max_by_key(|op| (op.time, op.index))
+        .filter(is_response)
+        .max_by_key(|op| (op.time, op.index))?;
+    let Some(longest) = finding.orders.first() else {
+        return Some(last);
+    };
+
+    let response_to = |invoked: u64| {
+        let mut later = ops
+            .iter()
+            .skip_while(|op| op.type_ != Type::Invoke || op.index != invoked);
+        let process = later.next()?.process;
+        later.find(|op| op.process == process).filter(is_response)
+    };
+    let is_legal = longest
+        .order
+        .iter()
+        .any(|&it| response_to(it) == Some(last));
+    response_to(longest.stuck)
+        .filter(|_| is_legal)
+        .or(Some(last))
 }
 
 /// One proof for each finding, and one for an explanation that belongs to none of them.
@@ -99,9 +121,8 @@ pub(crate) fn proof(finding: &Finding, cluster: &Cluster) -> Proof {
     let mut bars = bars(finding, cluster);
     let bars_left_out = bars.len().saturating_sub(BARS_MAX);
     bars.drain(..bars_left_out);
-    // A search fails at the last response of its counterexample. In a cycle, no single operation is to
-    // blame.
-    let last = last_response(ops).filter(|_| !finding.orders.is_empty());
+    // In a cycle, no single operation is to blame.
+    let last = decisive_response(finding).filter(|_| !finding.orders.is_empty());
     // A healthy node is not blamed either if its answer reveals that a cut-off node was wrong.
     let is_suspect = |op: &Op| op.type_ == Type::Ok && op.f == "read" && cluster.is_cut_off(op);
     let last = last.filter(|op| is_suspect(op) || !ops.iter().any(is_suspect));

@@ -149,7 +149,7 @@ function tracks() {
     parent.replaceChildren();
     const selected = operations.filter(isSelected);
     const all = historyFile ? [] : [nodesTrack()];
-    if (historyFile === "untimed") all.push(operationsTrack(selected));
+    if (!hasClock) all.push(operationsTrack(selected));
     else if (run.operations.total > 0 || commandRuns.length === 0)
       all.push(throughputTrack(), latencyTrack(selected), operationsTrack(selected));
     if (messages.length > 0) all.push(messagesTrack());

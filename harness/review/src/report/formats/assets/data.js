@@ -4,6 +4,9 @@
 const run = JSON.parse(document.getElementById("data").textContent);
 /** `timed` or `untimed` for a history that is not part of a run. */
 const historyFile = document.body.dataset.history;
+/** Without a clock, the events of a history are drawn at equal distances: `STEP_NS` in `history_file.rs`. */
+const hasClock = historyFile !== "untimed";
+const STEPS_PER_SECOND = 1000;
 const runEnd = (historyFile && run.end) || Math.max(run.end, run.bucket);
 
 function toOperation(row) {
@@ -164,7 +167,9 @@ function gaps({ complete }) {
 const count = new Intl.NumberFormat("en", { maximumFractionDigits: 0 }).format;
 const compact = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 })
   .format;
-const moment = (time) => `${time.toFixed(view.to - view.from < 0.1 ? 5 : 3)} s`;
+const eventNumber = (time) => `event ${count(time * STEPS_PER_SECOND)}`;
+const moment = (time) =>
+  hasClock ? `${time.toFixed(view.to - view.from < 0.1 ? 5 : 3)} s` : eventNumber(time);
 const roleLabel = ({ name, term }) => (term === null ? name : `${name}, term ${term}`);
 const faultLabel = (fault) => `fault ${fault.number} (${fault.kind}: ${fault.description})`;
 
@@ -192,7 +197,7 @@ function operationDetails(operation) {
   const lines = [
     operationLabel(operation),
     node ? `client ${process} → ${node}` : `client ${process}`,
-    `op ${index} at ${moment(start)}, ${took}`,
+    hasClock ? `op ${index} at ${moment(start)}, ${took}` : `op ${index}`,
     error,
   ];
   return lines.join("\n").trim();

@@ -26,8 +26,10 @@ const eventSources = [
     name: "operations",
     rows: operations,
     filter: isSelected,
-    label: (it) =>
-      `client ${it.process}: ${operationLabel(it)}, ${duration(it.end - it.start)} ${it.error}`,
+    label: (it) => {
+      const took = hasClock ? `, ${duration(it.end - it.start)}` : "";
+      return `client ${it.process}: ${operationLabel(it)}${took} ${it.error}`;
+    },
   },
 ].filter((source) => source.rows.length > 0);
 

@@ -124,16 +124,17 @@ function operationChart(proof, bars, link) {
     ? ` ${proof.bars_left_out} earlier ones are in results.json.`
     : "";
   const hint = el("span.lead", {}, `Each bar runs from request to answer.${leftOut}`);
+  const showButton = el("button.show", { onclick: show }, "Show in timeline");
   return el(
     "div",
     {},
-    el("div.tools", {}, hint, ...choices, el("button.show", { onclick: show }, "Show in timeline")),
+    el("div.tools", {}, hint, ...(hasClock ? choices : []), showButton),
     ...rows,
     el(
       "div.ends",
       {},
       el("span", {}, moment(first)),
-      el("span", {}, `${duration(last - first)} later`),
+      el("span", {}, hasClock ? `${duration(last - first)} later` : moment(last)),
     ),
   );
 }

@@ -182,7 +182,8 @@ function addTrack(parent, track) {
       axis({
         size: 24,
         space: 80,
-        values: (_, times) => times.map((time) => `${+time.toFixed(6)} s`),
+        values: (_, times) =>
+          times.map((time) => (hasClock ? `${+time.toFixed(6)} s` : eventNumber(time))),
       }),
       axis({ size: GUTTER, ...track.labels }),
     ],
