@@ -8,6 +8,10 @@ use crate::model::answers::{Answers, Reading};
 use crate::model::operation::{Format, INTEGER};
 use crate::model::survey::Survey;
 use crate::objects::counter::Counter;
+use crate::report::Verdict;
+
+const IF_UNDECIDED: &str = "with different amounts, a search must find the additions that make up each answer; \
+    equal amounts or more keys help, and `--model counter-bounds` needs no search";
 
 /// `add`, `dec`, `add-and-get`, `read`.
 pub const MODEL: Model = Model {
@@ -17,7 +21,11 @@ pub const MODEL: Model = Model {
     settings: &[Setting::Initial(INTEGER)],
     check: |history, options| {
         let initial = options.initial.as_i64().unwrap_or(0);
-        let report = linearizability::check_with_fast_path(&Counter { initial }, history, options)?;
+        let mut report =
+            linearizability::check_with_fast_path(&Counter { initial }, history, options)?;
+        if report.verdict == Verdict::Unknown && !report.keys.is_empty() {
+            report.notes.push(IF_UNDECIDED.into());
+        }
         Ok(Survey::of(history, &MODEL)?.apply(report))
     },
     ..Model::DEFAULT

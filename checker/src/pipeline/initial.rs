@@ -20,6 +20,9 @@ use crate::sort::Sort;
 /// Longer histories are examined only if their counterexample reads an unwritten value.
 const OPS_MAX: usize = 100_000;
 
+/// These models begin at 0, where others are empty.
+const COUNTERS: [&str; 3] = ["counter", "counter-bounds", "eventual-counter"];
+
 /// True if some key has this value at first.
 pub(super) fn is_initial(value: &Value, options: &Options) -> bool {
     initial_values(&options.initial).any(|it| it == value)
@@ -43,6 +46,9 @@ pub(super) fn suggest(history: &History, options: &Options, mut report: Report) 
     let Some((key, value)) = preset.first() else {
         return report;
     };
+    if COUNTERS.contains(&model.name()) && preset.iter().all(|it| it.1 == 0) {
+        return report;
+    }
     let mut again = options.without_proof();
     again.initial = match (model.initial_hint, is_everywhere) {
         (_, true) if preset.iter().all(|it| it.1 == *value) => value.clone(),

@@ -42,7 +42,12 @@ pub(super) fn text(report: &Report, explain: bool) -> String {
     for finding in anomalies {
         let at_least = if finding.is_minimum { "at least " } else { "" };
         let times = count(finding.count, "time");
-        lines.push(format!("{}: {at_least}{times}", finding.id));
+        let weight = if finding.is_violation() {
+            ""
+        } else {
+            " (allowed)"
+        };
+        lines.push(format!("{}: {at_least}{times}{weight}", finding.id));
         let is_new = |line: &&String| {
             let reason = report.reason.as_deref();
             reason.is_none_or(|reason| !reason.contains(line.as_str()))
