@@ -91,6 +91,8 @@ impl<'a> Client<'a> {
             let details = || json!({"value": access.value});
             tally.found("precommitted-read", &[*entry], details);
         }
+
+        // The rest compares this offset with the client's previous one in the same log.
         let last = if access.is_send {
             &mut self.sent
         } else {
@@ -100,6 +102,8 @@ impl<'a> Client<'a> {
         let Some((before, earlier)) = last.insert(access.log, (after, entry)) else {
             return;
         };
+
+        // A rebalance or a seek lets a consumer start over.
         let history = tally.history;
         let was_rebalanced = || history.has_ignored_field("rebalance-log", entry.ended);
         let has_sought = || {
@@ -113,6 +117,8 @@ impl<'a> Client<'a> {
             (false, false) if skipped.is_some() && !was_rebalanced() => "poll-skip",
             _ => return,
         };
+
+        // An anomaly within one operation is called internal.
         let scope = if earlier.invoked == entry.invoked {
             "int-"
         } else {
