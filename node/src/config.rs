@@ -317,7 +317,9 @@ fn priority_parser() -> impl TypedValueParser<Value = Priority> {
         PossibleValue::new("low").help(
             "Only if no node with normal priority does; hands leadership over when one returns",
         ),
-        PossibleValue::new("never").help("Only on request"),
+        PossibleValue::new("never").help(
+            "Only on request, or until a node that may lead has the entries that it needs to be elected",
+        ),
     ];
     PossibleValuesParser::new(values).map(|value| match value.as_str() {
         "low" => Priority::Low,

@@ -14,7 +14,9 @@ pub enum Priority {
     /// normal node can.
     Low,
     /// Campaigns only on request: by [`Raft::campaign`](crate::Raft::campaign) or when a leader
-    /// transfers leadership to it.
+    /// transfers leadership to it. The one exception keeps the group alive: if it must refuse the
+    /// candidates again and again because their logs are shorter, it is elected as a
+    /// [stand-in](crate::Raft::is_stand_in).
     Never,
 }
 

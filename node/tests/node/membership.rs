@@ -280,6 +280,23 @@ async fn a_node_with_priority_never_leads_only_on_request() {
 }
 
 #[tokio::test]
+async fn a_node_with_priority_never_stands_in_until_the_only_candidate_has_its_entries() {
+    let mut cluster = Cluster::new(3, &[]);
+    cluster.start_node(1);
+    cluster.start_node_with(2, &["--priority", "never"]);
+    cluster.start_node_with(3, &["--priority", "never"]);
+    cluster.put(1, "k", 1).await;
+    transfer(&cluster, 1, json!({"to": 2})).await;
+    cluster.kill(1);
+    cluster.put(2, "k", 2).await;
+    cluster.kill(2);
+
+    cluster.start_node(1);
+    cluster.wait_for(1, "role", "leader").await;
+    assert_eq!(cluster.get(1, "k").await, Some(json!(2)));
+}
+
+#[tokio::test]
 async fn a_node_with_low_priority_leads_until_another_can() {
     let mut cluster = Cluster::new(3, &[]);
     cluster.start_node_with(1, &["--priority", "low"]);

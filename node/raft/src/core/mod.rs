@@ -62,6 +62,9 @@ pub(crate) struct Core {
     pub(crate) leader_contact: Option<LeaderContact>,
     /// The node has campaigned since it last led or heard from a leader.
     pub(crate) campaigned: bool,
+    /// With [`Priority::Never`]: the tick at which the node first refused a candidate for its
+    /// shorter log, since it last heard from a leader.
+    pub(crate) refusing_since: Option<u64>,
     /// On the leader: size of the uncommitted entries.
     pub(crate) uncommitted_bytes: usize,
     /// The id of the last [`Body::ReadRequest`].
@@ -121,6 +124,7 @@ impl Core {
             },
             leader_contact: None,
             campaigned: false,
+            refusing_since: None,
             uncommitted_bytes: 0,
             pending: Ready::default(),
             config,
@@ -243,6 +247,7 @@ impl Core {
     /// Records that a message from the leader arrived.
     pub(crate) fn heard_from_leader(&mut self) {
         self.campaigned = false;
+        self.refusing_since = None;
         self.sticky_until = self.now + u64::from(self.config.election_ticks_min);
     }
 

@@ -386,6 +386,8 @@ impl Raft {
         self.wake();
         let leased = self.core.lease_ticks.is_some() && self.core.now < self.core.sticky_until;
         if self.core.can_campaign() && !self.is_leader() && !leased {
+            // A node that is asked to lead is no stand-in.
+            self.core.refusing_since = None;
             self.change_role(Next::Campaign(Campaign::Normal));
         }
     }

@@ -5,9 +5,15 @@ use std::cmp::Ordering;
 
 use super::{Raft, Role};
 use crate::bugs::Bug;
+use crate::config::Priority;
 use crate::core::Core;
 use crate::entry::{NodeId, Position, Term};
 use crate::message::{Body, ElectionStage};
+use crate::role::{Campaign, Next};
+
+/// How many of the longest election timeouts a node with [`Priority::Never`] refuses candidates
+/// before it stands in. By then each node of low priority has had its turn too.
+const TIMEOUTS_BEFORE_STANDING_IN: u64 = 3;
 
 impl Raft {
     /// Answers a request for a vote or a pre-vote.
@@ -40,6 +46,32 @@ impl Raft {
         {
             follower.restart_timeout(&mut self.core);
         }
+
+        let is_outdated = last < self.core.log.last();
+        if may_vote && is_outdated && self.core.config.priority == Priority::Never {
+            self.stand_in_if_nobody_wins();
+        }
+    }
+
+    /// Campaigns if this node has refused candidates for long enough.
+    ///
+    /// A leader sends entries while it writes them, so after a crash it can lack one that its
+    /// followers have. If they never campaigned, nobody could be elected again.
+    fn stand_in_if_nobody_wins(&mut self) {
+        let now = self.core.now;
+        let since = *self.core.refusing_since.get_or_insert(now);
+        let patience = TIMEOUTS_BEFORE_STANDING_IN * u64::from(self.core.config.election_ticks_max);
+        let is_follower = matches!(self.role, Role::Follower(_));
+
+        if now >= since + patience && is_follower && self.core.can_campaign() {
+            self.change_role(Next::Campaign(Campaign::Normal));
+        }
+    }
+
+    /// True if this node leads in spite of [`Priority::Never`], and unasked, because the candidates
+    /// lacked some of its entries. The caller should transfer leadership once one has them.
+    pub fn is_stand_in(&self) -> bool {
+        self.is_leader() && self.core.refusing_since.is_some()
     }
 
     /// True if this node leads, or has heard from a leader within the minimum election timeout.

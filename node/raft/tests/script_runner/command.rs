@@ -25,6 +25,9 @@ pub(crate) enum Command {
         /// The node with low priority.
         #[arg(key)]
         low: Option<NodeId>,
+        /// The only node that campaigns by itself: all others have the priority `never`.
+        #[arg(key)]
+        only: Option<NodeId>,
         #[arg(optional)]
         options: Vec<(String, String)>,
     },
@@ -157,10 +160,12 @@ impl Script {
                 learners,
                 spare,
                 low,
+                only,
                 options,
             } => {
                 *self = Script::default();
                 self.low_priority = *low;
+                self.only_candidate = *only;
                 self.start_cluster(*nodes, *learners, *spare, options)?;
             }
             Command::Preset {

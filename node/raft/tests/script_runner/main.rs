@@ -66,6 +66,7 @@ struct Script {
     nodes: BTreeMap<NodeId, Node>,
     config: Option<Config>,
     low_priority: Option<NodeId>,
+    only_candidate: Option<NodeId>,
     network: Vec<InFlight>,
     /// Messages that the script holds back.
     held: Vec<InFlight>,
@@ -92,6 +93,8 @@ impl Script {
             configuration: initial,
             priority: if self.low_priority == Some(id) {
                 Priority::Low
+            } else if self.only_candidate.is_some_and(|only| only != id) {
+                Priority::Never
             } else {
                 Priority::Normal
             },

@@ -65,11 +65,11 @@ impl Engine {
     }
 
     /// Moves leadership of some groups to the connected voter with the highest priority and, among
-    /// those, the fewest groups. A node with priority `never` leads only on request, so it keeps
-    /// its groups. Nothing moves while the groups have different voters: no balance may exist then.
+    /// those, the fewest groups. A node with priority `never` keeps the groups that it was asked to
+    /// lead. Nothing moves while the groups have different voters: no balance may exist then.
     pub(super) fn rebalance(&mut self) {
         let (own, own_priority) = (self.config.id, self.config.priority);
-        if own_priority == Priority::Never || !self.has_settled_voters() {
+        if !self.has_settled_voters() {
             return;
         }
         let mut led: BTreeMap<NodeId, usize> = BTreeMap::new();
@@ -96,6 +96,9 @@ impl Engine {
         let Some((priority, count, target)) = candidates.min() else {
             return;
         };
+        if priority == Priority::Never {
+            return;
+        }
         let moves = if priority < own_priority {
             own_count
         } else {
@@ -103,7 +106,9 @@ impl Engine {
         };
         // The first group goes last. Its leader counts as the cluster's, so an operator may just have brought it here, and wait to see it.
         let led_here = self.replicas.iter().filter(|replica| replica.leads);
-        let groups = led_here.map(|replica| replica.id).rev();
+        let movable = led_here
+            .filter(|replica| own_priority != Priority::Never || replica.raft.is_stand_in());
+        let groups = movable.map(|replica| replica.id).rev();
         for group in groups
             .take(moves.min(REBALANCE_MAX))
             .collect::<Vec<GroupId>>()
