@@ -304,6 +304,11 @@ impl<'a> Meter<'a> {
         }
     }
 
+    /// Sets the number of steps that are left.
+    pub(crate) fn allow(&mut self, steps: u64) {
+        self.steps_left = steps;
+    }
+
     /// Counts one step.
     pub(crate) fn step(&mut self) -> Result<(), Exhausted> {
         self.steps_left = self.steps_left.checked_sub(1).ok_or(Exhausted::Steps)?;

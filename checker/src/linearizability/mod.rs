@@ -24,7 +24,7 @@
 //! | append-only log | the offset of each append is known |
 //! | key-value store | it is known which operation wrote each part of a string |
 //! | lease | always |
-//! | counter | all amounts are equal, or an answer is out of bounds |
+//! | counter | all amounts are equal, or an answer is out of bounds; if nothing is subtracted, almost always |
 //!
 //! # Proofs
 //!

@@ -189,7 +189,7 @@ fn counters_agree_with_the_reference() {
     let model = Counter { initial: 0 };
     compare(&model, &counter(&[1]), NONE);
     compare(&model, &counter(&[2]), NONE);
-    compare(&model, &counter(&[0, 1, 2, 5]), MANY);
+    compare(&model, &counter(&[0, 1, 2, 5]), 2.0 * SOME);
     compare(&model, &counter(&[-2, 1, 2]), MANY);
 }
 
