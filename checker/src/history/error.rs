@@ -62,6 +62,14 @@ impl ReadError {
         Unexpected::new(expected, found).on_line(line, column)
     }
 
+    /// The error in a part of a file, as one of the whole file.
+    pub(super) fn below(mut self, lines_above: u64) -> Self {
+        if let Self::Syntax { line, .. } = &mut self {
+            *line += lines_above;
+        }
+        self
+    }
+
     /// An error of the JSON parser.
     pub(super) fn json(error: &serde_json::Error) -> Self {
         let message = error.to_string();

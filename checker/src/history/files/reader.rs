@@ -340,7 +340,7 @@ fn parse(
         ));
     }
     let mut history = match format {
-        Format::Edn => edn::read(&whole(input)?, limits, mapping)?,
+        Format::Edn => edn::read(input, limits, mapping)?,
         Format::Json => json::read(&whole(input)?, limits, mapping)?,
         Format::PolySi => polysi::read(input)?,
         Format::Text => match header {
@@ -532,7 +532,7 @@ mod tests {
         let lines = "0 :invoke :read nil\n".repeat(5000);
         let late = |read: Result<History, ReadError>| matches!(read, Err(ReadError::OutOfTime));
         assert!(late(edn::read(
-            edn.as_bytes(),
+            &mut edn.as_bytes(),
             limits(),
             &Mapping::default()
         )));

@@ -1,6 +1,6 @@
 //! Jepsen's format: op maps in EDN, one after another or in a vector.
 
-use std::io::Write;
+use std::io::{BufRead, Read, Write};
 use std::ops::Range;
 
 use serde_json::{Map, Value};
@@ -16,144 +16,229 @@ use crate::sort::Sort;
 /// The maximum depth of a form, so that it can be written as JSONL and read again.
 pub(super) const DEPTH_MAX: u32 = 126;
 
-pub(crate) fn read(text: &[u8], limits: Limits, mapping: &Mapping) -> Result<History, ReadError> {
-    read_in_pieces(Reader::new(text, limits, mapping), PIECE_BYTES)
+pub(crate) fn read(
+    input: &mut dyn BufRead,
+    limits: Limits,
+    mapping: &Mapping,
+) -> Result<History, ReadError> {
+    read_in_batches(input, Ops::new(mapping), limits, PIECE_BYTES)
 }
 
-fn read_in_pieces(mut reader: Reader<'_>, piece_bytes: usize) -> Result<History, ReadError> {
-    let text = reader.parser.text;
+/// Holds only some lines in memory. An op that reaches beyond them is read again with the next batch.
+fn read_in_batches(
+    input: &mut dyn BufRead,
+    mut ops: Ops,
+    limits: Limits,
+    piece_bytes: usize,
+) -> Result<History, ReadError> {
     let batch_bytes = pieces::batch_bytes() / PIECE_BYTES * piece_bytes;
+    let mut text = Vec::new();
+    let mut resumed_at = 0;
+    loop {
+        // The batch doubles while it holds just one op, which is thus read only a few times.
+        let more_bytes = batch_bytes.max(text.len());
+        Read::take(&mut *input, more_bytes as u64).read_to_end(&mut text)?;
+        input.read_until(b'\n', &mut text)?;
+        let is_last = input.fill_buf()?.is_empty();
 
-    // The first op shows whether the fields are Jepsen's.
-    let mut start = 0;
-    while start < text.len() && !reader.records.are_mapped() {
-        let beyond = text.get(start + batch_bytes..).unwrap_or_default();
-        let end =
-            memchr::memchr(b'\n', beyond).map_or(text.len(), |at| start + batch_bytes + at + 1);
-        pieces::read(
-            &text[start..end],
-            piece_bytes,
-            scan_piece,
-            |piece, scanned| {
-                if let Some((part, length)) = scanned {
-                    reader.append(&part, start..start + length)?;
-                }
-                start += piece.len();
-                reader.read_until(start)
-            },
-        )?;
+        let mut reader = Reader::new(&text, resumed_at, limits, &mut ops);
+        let done = reader.read_batch(piece_bytes, is_last)?;
+        if is_last {
+            return ops.finish();
+        }
+
+        // Errors count their columns from the beginning of the line.
+        let line_start = memchr::memrchr(b'\n', &text[..done]).map_or(0, |at| at + 1);
+        text.drain(..line_start);
+        resumed_at = done - line_start;
     }
-    reader.read_until(text.len())?;
-    reader.finish()
 }
 
-/// Reads the ops of a text, which may be in lists.
-struct Reader<'a> {
-    parser: Parser<'a>,
-    /// Where the list of ops begins that the parser is in.
-    open_list: Option<usize>,
+/// What the batches so far have had.
+struct Ops {
+    history: History,
+    records: Records,
     /// None if the parser takes every op, as in tests of the scanner.
     scanner: Option<LineScanner>,
+    /// The number of lines before the current batch.
+    lines_above: u64,
+    open_list: Option<OpenList>,
+}
+
+/// A list of ops whose end has not been read.
+enum OpenList {
+    /// It begins at this position of the current batch.
+    At(usize),
+    /// It began in an earlier batch. This is the error if it never ends.
+    Earlier(ReadError),
+}
+
+impl Ops {
+    fn new(mapping: &Mapping) -> Self {
+        Ops {
+            history: History::new(),
+            records: Records::new(mapping),
+            scanner: Some(LineScanner::default()),
+            lines_above: 0,
+            open_list: None,
+        }
+    }
+
+    /// The first op shows whether the fields are Jepsen's.
+    fn may_scan(&self) -> bool {
+        self.scanner.is_some() && self.records.count > 0 && !self.records.are_mapped()
+    }
+
+    fn finish(mut self) -> Result<History, ReadError> {
+        if let Some(OpenList::Earlier(error)) = self.open_list {
+            return Err(error);
+        }
+        self.records.finish(&mut self.history)?;
+        Ok(self.history)
+    }
+}
+
+/// Reads the ops of a batch, which may be in lists.
+struct Reader<'a> {
+    parser: Parser<'a>,
+    ops: &'a mut Ops,
+    /// The end of what has been read whole.
+    done: usize,
     /// The end of the last line that the scanner was tried on. It is not tried on the rest of a line.
     scanned_until: usize,
-    records: Records,
     lines: Lines,
-    history: History,
 }
 
 impl<'a> Reader<'a> {
-    fn new(text: &'a [u8], limits: Limits, mapping: &Mapping) -> Self {
+    fn new(text: &'a [u8], at: usize, limits: Limits, ops: &'a mut Ops) -> Self {
         Reader {
-            parser: Parser {
-                text,
-                at: 0,
-                limits,
-            },
-            open_list: None,
-            scanner: Some(LineScanner::default()),
+            parser: Parser { text, at, limits },
+            ops,
+            done: at,
             scanned_until: 0,
-            records: Records::new(mapping),
             lines: Lines::default(),
-            history: History::new(),
         }
+    }
+
+    /// Returns the position at which the next batch must resume.
+    fn read_batch(&mut self, piece_bytes: usize, is_last: bool) -> Result<usize, ReadError> {
+        let text = self.parser.text;
+        let lines_above = self.ops.lines_above;
+        match self.read_pieces(piece_bytes) {
+            Ok(()) => self.done = text.len(),
+            Err(ReadError::Syntax { .. }) if !is_last && self.parser.at == text.len() => {}
+            Err(error) => return Err(error.below(lines_above)),
+        }
+
+        if let Some(OpenList::At(from)) = self.ops.open_list {
+            let error = self.parser.unclosed(from, "the end of this list of ops");
+            self.ops.open_list = Some(OpenList::Earlier(error.below(lines_above)));
+        }
+        self.ops.lines_above = self.line_at(self.done) - 1;
+        Ok(self.done)
+    }
+
+    fn read_pieces(&mut self, piece_bytes: usize) -> Result<(), ReadError> {
+        let text = self.parser.text;
+        if self.ops.records.are_mapped() {
+            return self.read_until(text.len());
+        }
+
+        // A batch that has grown has more pieces than there are threads.
+        let piece_bytes = piece_bytes.max(text.len().div_ceil(pieces::batch_bytes() / PIECE_BYTES));
+        let mut start = 0;
+        pieces::read(text, piece_bytes, scan_piece, |piece, scanned| {
+            if let Some((part, length)) = scanned {
+                self.append(&part, start..start + length)?;
+            }
+            start += piece.len();
+            self.read_until(start)
+        })
+    }
+
+    /// The line of the file at a position. The positions may not decrease.
+    fn line_at(&mut self, position: usize) -> u64 {
+        self.ops.lines_above + self.lines.at(self.parser.text, position)
     }
 
     /// Reads the ops that begin before a position.
     fn read_until(&mut self, end: usize) -> Result<(), ReadError> {
         while self.parser.skip_blanks(0)? && self.parser.at < end {
             let at = self.parser.at;
-            match (self.parser.text[at], self.open_list) {
-                (b'[' | b'(', None) => self.open_list = Some(at),
-                (b']' | b')', Some(_)) => self.open_list = None,
-                _ => {
-                    self.read_op()?;
-                    continue;
+            self.done = at;
+            match (self.parser.text[at], &self.ops.open_list) {
+                (b'[' | b'(', None) => {
+                    self.ops.open_list = Some(OpenList::At(at));
+                    self.parser.at += 1;
                 }
+                (b']' | b')', Some(_)) => {
+                    self.ops.open_list = None;
+                    self.parser.at += 1;
+                }
+                _ => self.read_op()?,
             }
-            self.parser.at += 1;
+            self.done = self.parser.at;
         }
         Ok(())
     }
 
     fn read_op(&mut self) -> Result<(), ReadError> {
-        let (text, from) = (self.parser.text, self.parser.at);
-        let line = self.lines.at(text, from);
+        let from = self.parser.at;
+        let line = self.line_at(from);
         if self.scan_op(line).is_some() {
             return Ok(self.parser.limits.tick()?);
         }
-        let form = self.parser.form(0)?;
-        let pushed = self
-            .records
-            .push(&mut self.history, form, Names::Keywords, Some(line));
-        pushed.map_err(|error| error.at(text, from))
-    }
 
-    fn may_scan(&self) -> bool {
-        self.scanner.is_some() && self.records.count > 0 && !self.records.are_mapped()
+        let form = self.parser.form(0)?;
+        let Ops {
+            history, records, ..
+        } = self.ops;
+        let pushed = records.push(history, form, Names::Keywords, Some(line));
+        pushed.map_err(|error| error.at(self.parser.text, from))
     }
 
     /// Reads the rest of the line if that is ordinary.
     fn scan_op(&mut self, line: u64) -> Option<()> {
-        let (text, from) = (self.parser.text, self.parser.at);
-        (self.may_scan() && from >= self.scanned_until).then_some(())?;
+        let Parser { text, at: from, .. } = self.parser;
+        (self.ops.may_scan() && from >= self.scanned_until).then_some(())?;
         self.scanned_until =
             memchr::memchr(b'\n', &text[from..]).map_or(text.len(), |at| from + at);
 
-        let next = Some(self.records.count);
-        let has_time = self.scanner.as_mut()?.scan(
-            &text[from..self.scanned_until],
-            next,
-            &mut self.history,
-        )?;
+        let Ops {
+            history,
+            records,
+            scanner,
+            ..
+        } = self.ops;
+        let rest_of_line = &text[from..self.scanned_until];
+        let has_time = scanner
+            .as_mut()?
+            .scan(rest_of_line, Some(records.count), history)?;
         self.parser.at = self.scanned_until;
-        self.records.count += 1;
-        self.history.end_line(line);
+        records.count += 1;
+        history.end_line(line);
         if !has_time {
-            self.records.clock.add_untimed(self.history.len() - 1);
+            records.clock.add_untimed(history.len() - 1);
         }
         Some(())
     }
 
     /// Takes the ops that another thread has scanned in some lines, unless a form of earlier lines reaches into those.
     fn append(&mut self, part: &History, lines: Range<usize>) -> Result<(), ReadError> {
-        let text = self.parser.text;
-        let is_next = text
-            .get(lines.start..self.parser.at)
-            .is_some_and(|it| it.trim_ascii().is_empty());
-        if self.may_scan() && is_next && !part.is_empty() && self.history.append(part).is_some() {
-            self.history.end_lines(self.lines.at(text, self.parser.at));
-            self.records.count += part.len() as u64;
+        let skipped = self.parser.text.get(lines.start..self.parser.at);
+        let is_next = skipped.is_some_and(|it| it.trim_ascii().is_empty());
+        if self.ops.may_scan()
+            && is_next
+            && !part.is_empty()
+            && self.ops.history.append(part).is_some()
+        {
+            let first_line = self.line_at(self.parser.at);
+            self.ops.history.end_lines(first_line);
+            self.ops.records.count += part.len() as u64;
             self.parser.at = lines.end;
+            self.done = lines.end;
         }
         Ok(self.parser.limits.check()?)
-    }
-
-    fn finish(mut self) -> Result<History, ReadError> {
-        if let Some(from) = self.open_list {
-            return Err(self.parser.unclosed(from, "the end of this list of ops"));
-        }
-        self.records.finish(&mut self.history)?;
-        Ok(self.history)
     }
 }
 
@@ -593,15 +678,19 @@ mod tests {
         for seed in 0..500 {
             let mut random = ChaCha8Rng::seed_from_u64(seed);
             let lines: String = (0..40).map(|it| line(it, &mut random)).collect();
-            let text = if seed % 2 == 0 {
-                lines
-            } else {
-                format!("[{lines}]")
+            let text = match seed % 10 {
+                0..5 => lines,
+                5..9 => format!("[{lines}]"),
+                _ => format!("\n [{lines}"),
             };
             let read = |scanner, piece_bytes| {
-                let reader = Reader::new(text.as_bytes(), Limits::default(), &Mapping::default());
-                let history = read_in_pieces(Reader { scanner, ..reader }, piece_bytes)
-                    .map_err(|it| it.to_string())?;
+                let ops = Ops {
+                    scanner,
+                    ..Ops::new(&Mapping::default())
+                };
+                let history =
+                    read_in_batches(&mut text.as_bytes(), ops, Limits::default(), piece_bytes)
+                        .map_err(|it| it.to_string())?;
                 let places = (0..history.len()).map(|row| history.place(row));
                 Ok::<_, String>(history.ops().zip(places).collect::<Vec<_>>())
             };

@@ -91,6 +91,11 @@ fn spell_as_json(line: &[u8], json: &mut Vec<u8>) -> Option<()> {
             _ => json.push(b','),
         }
 
+        if !is_value_of_op && let Some(after_name) = spell_usual_name(rest, json) {
+            rest = after_name;
+            continue;
+        }
+
         let length = match first {
             b'[' => 1,
             b'"' => memchr::memchr(b'"', after)? + 2,
@@ -118,4 +123,23 @@ fn spell_as_json(line: &[u8], json: &mut Vec<u8>) -> Option<()> {
     }
     json.push(b'}');
     (depth == 0).then_some(())
+}
+
+/// Copies the keyword of a usual field as a whole, which is faster than to look for its end. Returns the text after it.
+#[inline]
+fn spell_usual_name<'a>(text: &'a [u8], json: &mut Vec<u8>) -> Option<&'a [u8]> {
+    let mut spell = |keyword: &[u8], name: &[u8]| {
+        let rest = text.strip_prefix(keyword)?;
+        json.extend_from_slice(name);
+        Some(rest)
+    };
+    match text.get(1..3)? {
+        b"in" => spell(b":index ", br#""index""#),
+        b"ti" => spell(b":time ", br#""time""#),
+        b"pr" => spell(b":process ", br#""process""#),
+        b"ty" => spell(b":type ", br#""type""#),
+        b"f " => spell(b":f ", br#""f""#),
+        b"va" => spell(b":value ", br#""value""#),
+        _ => None,
+    }
 }

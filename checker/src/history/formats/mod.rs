@@ -31,7 +31,7 @@ pub(super) const WHOLE_MAX: u64 = 4 << 30;
 pub(super) fn whole(input: &mut dyn BufRead) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     if input.take(WHOLE_MAX + 1).read_to_end(&mut bytes)? as u64 > WHOLE_MAX {
-        let large = "only JSONL and blocks may be larger than 4 GiB";
+        let large = "only JSONL, EDN and blocks may be larger than 4 GiB";
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, large));
     }
     Ok(bytes)
