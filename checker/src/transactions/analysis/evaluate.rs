@@ -115,6 +115,15 @@ impl Evaluator<'_> {
             && self.analysis.status(self.goal.level) == LevelStatus::Violated
     }
 
+    /// In a long history, each client that has timed out slows the check of causal consistency down. It is then
+    /// left out unless it can decide the goal.
+    fn is_causal_worthwhile(&self) -> bool {
+        let goal = self.goal.level;
+        let is_related = goal.implies(Level::Causal) || Level::Causal.implies(goal);
+        let may_decide = is_related && self.analysis.status(goal) == LevelStatus::Undecided;
+        self.history.table.len() < LONG_HISTORY || goal == Level::Causal || may_decide
+    }
+
     /// Finds smallest cycles of each shape. Where there is a cycle without real time and without
     /// the order of processes, cycles that use them add nothing.
     fn find_cycles(&mut self) -> Result<(), Exhausted> {
@@ -232,8 +241,7 @@ impl Evaluator<'_> {
         };
         visibility.check_atomic(&mut self.analysis.findings)?;
         self.analysis.facts.weak_levels_checked = true;
-        let is_unasked = self.goal.level != Level::Causal && self.is_long_and_violated();
-        if self.goal_holds() || is_unasked {
+        if self.goal_holds() || !self.is_causal_worthwhile() {
             return Ok(());
         }
         self.analysis.facts.causal_checked =
@@ -260,7 +268,7 @@ impl Evaluator<'_> {
         if self.is_long_and_violated() {
             levels.retain(|&level| level == self.goal.level);
         }
-        let mut effort = Effort::first(table);
+        let mut effort = Effort::least(table, self.goal.level);
         while !levels.is_empty() {
             levels.retain(|&level| {
                 let is_needed = self.is_needed(level);
@@ -297,7 +305,8 @@ impl Evaluator<'_> {
             SearchResult::Proven(events) => self.analysis.add_proof(level, events),
             SearchResult::Refuted => {
                 self.analysis.facts.violated.push(level);
-                if level == Level::Serializable {
+                // Without phantoms, repeatable read is serializability.
+                if Level::Serializable.implies(level) {
                     self.analysis.facts.violated.push(Level::RepeatableRead);
                 }
                 self.analysis.refuted.push(level);

@@ -145,12 +145,6 @@ impl<'a> Clocks<'a> {
         clock
     }
 
-    /// True if a visited transaction is at a position of a chain or depends on the one there.
-    pub(crate) fn includes(&self, txn: u32, (chain, position): Position) -> bool {
-        let clock = self.clock(txn);
-        clock.is_some_and(|clock| position < clock.count(chain))
-    }
-
     /// Stores the clock that [`Clocks::enter`] returned. Returns the position of the transaction if
     /// other processes may depend on it.
     pub(crate) fn leave(&mut self, txn: u32, mut clock: Clock) -> Option<Position> {
@@ -187,7 +181,8 @@ impl<'a> Clocks<'a> {
             .sum()
     }
 
-    fn clock(&self, txn: u32) -> Option<&Clock> {
+    /// The clock of a visited transaction, with itself, until its last direct successor is left.
+    pub(crate) fn clock(&self, txn: u32) -> Option<&Clock> {
         self.slots.get(self.slot[txn as usize] as usize)
     }
 

@@ -15,7 +15,7 @@
 //! later" becomes an edge: the writer of the visible version precedes the writer of the one that
 //! was read. The level holds if and only if these edges and the known dependencies have no cycle.
 
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 use smallvec::{SmallVec, smallvec};
 
 use super::constraints::Constraint;
@@ -137,6 +137,7 @@ impl Visibility<'_> {
             pairs.extend(self.graph.targets(node, kinds).map(|to| (node, to)));
         }
         pairs.extend(constraints.iter().map(edge));
+        self.budget.check()?;
         let rows = Rows::new(nodes, &pairs);
         drop(pairs);
         let components = Components::of_rows(&rows, self.budget)?;
@@ -146,8 +147,11 @@ impl Visibility<'_> {
         let start = members.iter().copied().find(|&node| node < self.graph.txns);
         let start = start.expect("helper nodes alone form no cycle");
         let cycle = components.shortest_cycle(&rows, start);
-        let constraints: HashMap<(u32, u32), Constraint> =
-            constraints.iter().map(|it| (edge(it), *it)).collect();
+        let on_cycle: HashSet<u32> = cycle.iter().copied().collect();
+        let constraints = constraints.iter().map(|it| (edge(it), *it));
+        let constraints: HashMap<(u32, u32), Constraint> = constraints
+            .filter(|((from, _), _)| on_cycle.contains(from))
+            .collect();
         Ok(Some(self.steps(&cycle, kinds, &constraints)))
     }
 
@@ -221,15 +225,20 @@ impl Visibility<'_> {
                 constraints.extend(own.and_then(|&own| self.history.constraint(txn, read, own)));
                 let source = self.history.writers.effective_writer(read);
                 let source = source.filter(|_| is_register);
+                let seen_by_source = source.and_then(|it| clocks.clock(it));
                 for ChainWrites { chain, versions } in &writes[key as usize] {
                     let count = clock.count(*chain);
+                    let seen = seen_by_source.map_or(0, |it| it.count(*chain));
+                    // Most chains ended long ago, and need no search.
+                    if count <= seen {
+                        continue;
+                    }
                     let visible = versions.partition_point(|(position, _)| *position < count);
                     let Some(last) = visible.checked_sub(1) else {
                         continue;
                     };
                     let (position, visible) = versions[last];
-                    let precedes = |source| clocks.includes(source, (*chain, position));
-                    if !source.is_some_and(precedes) {
+                    if position >= seen {
                         constraints.extend(self.history.constraint(txn, read, visible));
                     }
                 }

@@ -63,6 +63,14 @@ impl Pattern {
         }
     }
 
+    fn fewest_transactions(self) -> u32 {
+        match self.shape {
+            // Two anti-dependencies, and another edge after each.
+            Shape::GNonadjacent => 4,
+            Shape::G0 | Shape::G1c | Shape::GSingle | Shape::G2Item => 2,
+        }
+    }
+
     /// The state after one more edge. None if no cycle of this pattern continues like this.
     fn step(self, state: PathState, edge: EdgeKind) -> Option<PathState> {
         let mut next = PathState {
@@ -137,11 +145,21 @@ impl CycleSearch<'_> {
     ) -> Result<Option<Cycle>, Exhausted> {
         let txns = members.iter().filter(|&&node| node < self.graph.txns);
         let txns: Vec<u32> = txns.copied().collect();
+        let mut paths = Paths::default();
+        // There is no cycle with fewer transactions.
+        let mut fewest = self.pattern.fewest_transactions();
         for depth in DEPTHS {
+            if depth < fewest {
+                continue;
+            }
             let mut best: Option<Cycle> = None;
             for &start in &txns {
                 let shorter = best.as_ref().map(|best| best.steps.len() as u32 - 1);
-                match self.cycle_through(start, shorter.unwrap_or(depth), components) {
+                let limit = shorter.unwrap_or(depth);
+                if limit < fewest {
+                    break;
+                }
+                match self.cycle_through(start, limit, components, &mut paths) {
                     Ok(None) => {}
                     Ok(Some(steps)) => {
                         let smallest = true;
@@ -157,6 +175,7 @@ impl CycleSearch<'_> {
             if best.is_some() || depth as usize >= members.len() {
                 return Ok(best);
             }
+            fewest = depth.saturating_add(1);
         }
         Ok(None)
     }
@@ -167,12 +186,13 @@ impl CycleSearch<'_> {
         start: u32,
         limit: u32,
         components: &Components,
+        paths: &mut Paths,
     ) -> Result<Option<Vec<(u32, EdgeKind)>>, Exhausted> {
         let realtime = self.pattern.order == ExtraOrder::Realtime;
         let limit = limit.saturating_sub(u32::from(realtime));
         let origin = (start, PathState::default());
-        let mut previous = Previous::new();
-        let mut queue: VecDeque<(State, u32)> = VecDeque::from([(origin, 0)]);
+        paths.start_at(origin);
+        let Paths { previous, queue } = paths;
         while let Some((at, length)) = queue.pop_front() {
             let (node, path) = at;
             if previous.get(&at).is_some_and(|(.., best)| *best < length) {
@@ -214,7 +234,7 @@ impl CycleSearch<'_> {
                     }
                     continue;
                 };
-                if let Some(steps) = trace_back(origin, next, &previous, closing) {
+                if let Some(steps) = trace_back(origin, next, previous, closing) {
                     return Ok(Some(steps));
                 }
             }
@@ -231,6 +251,26 @@ impl CycleSearch<'_> {
 type State = (u32, PathState);
 /// How each state was reached first: the previous state, the edge, and the length of the path.
 type Previous = HashMap<State, (State, EdgeKind, u32)>;
+
+/// The paths from one start. Their memory serves the next start too.
+#[derive(Default)]
+struct Paths {
+    previous: Previous,
+    /// The states to go on from, each with the length of its path.
+    queue: VecDeque<(State, u32)>,
+}
+
+impl Paths {
+    fn start_at(&mut self, origin: State) {
+        // Clearing a table takes as long as it is large.
+        let states = self.previous.len();
+        self.previous.clear();
+        self.previous.shrink_to(4 * states);
+
+        self.queue.clear();
+        self.queue.push_back((origin, 0));
+    }
+}
 
 /// The transactions on the path to `last`. None if it visits one twice: then it is two cycles, and
 /// each of them is found separately.

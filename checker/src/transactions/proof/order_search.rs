@@ -26,6 +26,9 @@ pub(crate) const SEARCHABLE: [Level; 6] = [
 pub(crate) const REPLAY_FAILED: &str = "an order was found that does not replay; this is a bug in \
                                         the checker, please report it";
 
+/// The number of windows that are tried without pruning. Wider ones leave too much freedom for that.
+const DIRECT_WINDOWS: usize = 3;
+
 pub(crate) enum SearchResult {
     /// The level holds. The events were replayed.
     Proven(Vec<Event>),
@@ -41,8 +44,17 @@ pub(crate) enum SearchResult {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Effort {
     steps: u64,
-    /// True if an attempt with less effort has failed.
-    is_retry: bool,
+    round: Round,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Round {
+    /// Only looks for an order that keeps close to real time. Most databases do, even where they do not
+    /// promise it, and pruning takes quadratic time if many writes are never read.
+    NearRealTime,
+    First,
+    /// An attempt with less effort has failed.
+    Retry,
 }
 
 impl Effort {
@@ -56,35 +68,63 @@ impl Effort {
         Self::of(table, 500)
     }
 
+    /// The effort with which the searches for a goal begin.
+    pub(crate) fn least(table: &Table, goal: Level) -> Self {
+        let has_useful_times = table.has_real_time() && !respects_real_time(goal);
+        let mut effort = Self::first(table);
+        if has_useful_times && table.ambiguous().is_none() {
+            effort.round = Round::NearRealTime;
+        }
+        effort
+    }
+
     fn of(table: &Table, steps_per_op: u64) -> Self {
         Self {
             steps: 10_000_000 + steps_per_op * (table.op_count() + table.len()) as u64,
-            is_retry: false,
+            round: Round::First,
         }
     }
 
     pub(crate) fn increased(self) -> Self {
-        Self {
-            steps: self.steps.saturating_mul(3),
-            is_retry: true,
+        match self.round {
+            Round::NearRealTime => Self {
+                round: Round::First,
+                ..self
+            },
+            Round::First | Round::Retry => Self {
+                steps: self.steps.saturating_mul(3),
+                round: Round::Retry,
+            },
         }
     }
 
     /// The methods to try, each with this effort.
     fn methods(self, table: &Table, level: Level) -> Vec<Method> {
-        let mut methods = Vec::new();
-        if level.implies(Level::StrongSnapshotIsolation) {
+        if respects_real_time(level) {
             // Real time leaves little to prune, and is a window itself.
-            let is_easy = !self.is_retry && table.ambiguous().is_none();
-            methods.extend(is_easy.then_some(Method::Direct));
-        } else if self.is_retry {
-            let windows = std::iter::successors(Some(32_u32), |places| places.checked_mul(4));
-            let windows = windows.take_while(|&places| (places as usize) < table.len() / 2);
-            methods.extend(windows.map(Method::Window));
+            let is_easy = self.round != Round::Retry && table.ambiguous().is_none();
+            let direct = is_easy.then_some(Method::Direct);
+            return direct.into_iter().chain([Method::Pruned]).collect();
         }
-        methods.push(Method::Pruned);
-        methods
+
+        let windows = std::iter::successors(Some(32_u32), |places| places.checked_mul(4));
+        let windows = windows.take_while(|&places| (places as usize) < table.len() / 2);
+        match self.round {
+            Round::NearRealTime => windows
+                .take(DIRECT_WINDOWS)
+                .map(Method::DirectWindow)
+                .collect(),
+            Round::First => vec![Method::Pruned],
+            Round::Retry => windows
+                .map(Method::Window)
+                .chain([Method::Pruned])
+                .collect(),
+        }
     }
+}
+
+fn respects_real_time(level: Level) -> bool {
+    level.implies(Level::StrongSnapshotIsolation)
 }
 
 /// Searches for an order of the transactions that satisfies a level.
@@ -107,7 +147,7 @@ pub(crate) fn search(
         let solved = solve(problem, method, &mut Meter::new(budget, effort.steps));
         let events = match solved {
             Ok(Some(solution)) => encoding.events(&solution),
-            Ok(None) if matches!(method, Method::Window(_)) => continue,
+            Ok(None) if method.window().is_some() => continue,
             Ok(None) => return Ok(SearchResult::Refuted),
             Err(exhausted) => {
                 last = exhausted;

@@ -29,6 +29,18 @@ pub(super) enum Method {
     /// Assumes that no node is more than this many places from where its time puts it. That gives the
     /// pruning a start where the reads alone say little, but it may exclude all solutions.
     Window(u32),
+    /// Such a window without pruning, whose cost grows with the width. No read may be ambiguous.
+    DirectWindow(u32),
+}
+
+impl Method {
+    /// The width of its window. With one, it proves nothing that no solution is found.
+    pub(super) fn window(self) -> Option<u32> {
+        match self {
+            Method::Window(places) | Method::DirectWindow(places) => Some(places),
+            Method::Direct | Method::Pruned => None,
+        }
+    }
 }
 
 /// Returns the points in the order of a solution, if the method finds one. A step of the meter takes
@@ -39,17 +51,19 @@ pub(super) fn solve(
     meter: &mut Meter,
 ) -> Result<Option<Vec<u32>>, Exhausted> {
     let count = problem.point_count();
-    if let Method::Window(places) = method {
+    if let Some(places) = method.window() {
         problem.assume_window(places);
     }
     let mut edges = problem.take_edges();
     let _problem = meter.tracker().hold(problem.memory())?;
     let known = match method {
-        Method::Direct => None,
-        _ => match prune::prune(&mut problem, &mut edges, meter)? {
-            None => return Ok(None),
-            known => known,
-        },
+        Method::Direct | Method::DirectWindow(_) => None,
+        Method::Pruned | Method::Window(_) => {
+            match prune::prune(&mut problem, &mut edges, meter)? {
+                None => return Ok(None),
+                known => known,
+            }
+        }
     };
     let Some(order) = first_order(&problem, edges, meter)? else {
         return Ok(None);

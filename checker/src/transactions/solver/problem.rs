@@ -98,12 +98,15 @@ impl Problem {
     }
 
     /// Adds helper nodes and edges, so that each node with a time precedes those that are more than
-    /// `places` later in the order of times.
+    /// `places` later in the order of times. A node with a read that is staler than that is left free.
     pub(super) fn assume_window(&mut self, places: u32) {
         const HELPERS_PER_WINDOW: usize = 8;
         let mut timed: Vec<u32> = (0..self.nodes).collect();
         timed.retain(|&node| self.times[node as usize] != NO_TIME);
         timed.order_by_number(|&node| self.times[node as usize]);
+        let is_stale = self.stale_readers(&timed, places);
+        timed.retain(|&node| !is_stale[node as usize]);
+
         let size = (places as usize).div_ceil(HELPERS_PER_WINDOW);
         let (blocks, first) = (timed.chunks(size), self.nodes);
         let later_blocks = blocks.clone().skip(1 + places as usize / size);
@@ -118,6 +121,36 @@ impl Problem {
             self.edges
                 .extend(later.iter().map(|&it| points.before(helper, it)));
         }
+    }
+
+    /// By node: true if a window would put another write between one of its reads and the source. `timed`
+    /// are the nodes in the order of their times.
+    fn stale_readers(&self, timed: &[u32], places: u32) -> Vec<bool> {
+        let mut place_of = vec![None; self.nodes as usize];
+        for (place, &node) in (0_u32..).zip(timed) {
+            place_of[node as usize] = Some(place);
+        }
+
+        // Each write as its key and its place.
+        let placed = |write: &Write| Some((write.key, place_of[write.node as usize]?));
+        let mut writes: Vec<(u32, u32)> = self.writes.iter().filter_map(placed).collect();
+        writes.sort_unstable();
+
+        let misses_a_write = |read: &Read| {
+            let earliest = match read.source {
+                AMBIGUOUS => return None,
+                INITIAL => 0,
+                source => place_of[source as usize]?.saturating_add(places + 1),
+            };
+            let latest = place_of[read.node as usize]?.checked_sub(places + 1)?;
+            let first = writes.get(writes.partition_point(|it| *it < (read.key, earliest)))?;
+            Some(*first <= (read.key, latest))
+        };
+        let mut is_stale = vec![false; self.nodes as usize];
+        for read in &self.reads {
+            is_stale[read.node as usize] |= misses_a_write(read) == Some(true);
+        }
+        is_stale
     }
 
     /// Removes the edges, and returns them with the implied ones.

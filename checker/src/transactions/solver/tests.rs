@@ -124,8 +124,13 @@ fn a_solution_is_found_exactly_when_there_is_one() {
         let problem = problem(&mut ChaCha8Rng::seed_from_u64(seed.wrapping_add(round)));
         let expected = can_complete(&problem, &mut Vec::new(), &mut Vec::new());
         let is_ambiguous = problem.reads.iter().any(|it| it.source == AMBIGUOUS);
-        for method in [Method::Direct, Method::Pruned, Method::Window(2)] {
-            if method == Method::Direct && is_ambiguous {
+        for method in [
+            Method::Direct,
+            Method::Pruned,
+            Method::Window(2),
+            Method::DirectWindow(1),
+        ] {
+            if matches!(method, Method::Direct | Method::DirectWindow(_)) && is_ambiguous {
                 continue;
             }
             let mut meter = Meter::new(&budget, u64::MAX);
@@ -135,7 +140,7 @@ fn a_solution_is_found_exactly_when_there_is_one() {
                 order.len() == problem.point_count()
                     && steps.all(|(at, &point)| may_follow(&problem, &order[..at], point))
             });
-            let may_miss = method == Method::Window(2);
+            let may_miss = method.window().is_some();
             assert!(
                 if found.is_some() {
                     is_solution
