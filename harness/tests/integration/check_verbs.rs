@@ -1,6 +1,8 @@
 //! Runs `ordeal check` and `ordeal history` and checks their output and exit codes.
 
-use crate::support::{Folder, Run, assert_contains, read_json};
+use std::process::Stdio;
+
+use crate::support::{Folder, Run, assert_contains, finish, read_json};
 
 #[test]
 fn generated_histories_are_valid_in_every_format_and_compression() {
@@ -161,6 +163,17 @@ fn the_time_budget_includes_reading() {
     folder.write("a.jsonl", format!("{op}\n"));
     let out = folder.ordeal("check a.jsonl --budget 0s").exits(2).stdout;
     assert_contains(&out, &["while the history was read"]);
+}
+
+#[test]
+fn the_time_budget_ends_a_check_that_never_looks_at_the_clock() {
+    let folder = Folder::new();
+    let mut command = folder.ordeal("check - --budget 100ms --json");
+    let mut check = command.stdin(Stdio::piped()).start();
+    let _silent_pipe = check.stdin.take();
+    let report = finish(check).exits(2).json();
+    assert_eq!(report["verdict"], "unknown");
+    assert_contains(&report["reason"].to_string(), &["the time budget ran out"]);
 }
 
 #[test]

@@ -1,8 +1,10 @@
 //! `ordeal check`: decides whether a recorded history is consistent, whichever tool recorded it.
 
+mod overtime;
 mod text;
 
-use std::io::Write as _;
+use std::fmt::Display;
+use std::io::{IsTerminal as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
@@ -133,7 +135,14 @@ impl Check {
             .map_err(UsageError)?;
         self.protect_input()?;
         let mut whole = None;
-        let mut reports = match self.check(&tasks, context, &mut whole) {
+        let models: Vec<&str> = tasks.iter().map(|it| it.options.model.name()).collect();
+        let mut check = || self.check(&tasks, context, &mut whole);
+        let checked = if started.is_none() && !self.writes_a_file() {
+            overtime::within(self.budget.time, check, || self.give_up(&models, context))
+        } else {
+            check()
+        };
+        let mut reports = match checked {
             Ok(reports) => reports,
             Err(error)
                 if matches!(
@@ -141,11 +150,7 @@ impl Check {
                     Some(ReadError::OutOfTime | ReadError::OutOfMemory)
                 ) =>
             {
-                let reason = format!("{error}; raise it with --budget");
-                tasks
-                    .iter()
-                    .map(|task| Report::unknown(task.options.model.name(), &reason))
-                    .collect()
+                over_budget(&models, error)
             }
             Err(error) => return Err(error),
         };
@@ -177,8 +182,7 @@ impl Check {
         if let Some(path) = &self.certify {
             write_certificates(&reports, path)?;
         }
-        let texts: Vec<String> = reports.iter().map(|it| text(it, self.explain)).collect();
-        context.print(&one_or_list(&reports)?, texts.join("\n\n"))?;
+        self.print(&reports, context)?;
         if let Some(path) = &self.html {
             let page = page_of_history(&self.history[0], &whole.unwrap_or_default(), &reports)?;
             std::fs::write(path, page)
@@ -190,6 +194,28 @@ impl Check {
             Verdict::Invalid => Exit::Invalid,
             Verdict::Unknown => Exit::Unknown,
         })
+    }
+
+    fn print(&self, reports: &[Report], context: &Context) -> anyhow::Result<()> {
+        let texts: Vec<String> = reports.iter().map(|it| text(it, self.explain)).collect();
+        context.print(&one_or_list(reports)?, texts.join("\n\n"))
+    }
+
+    /// Such a check is not cut off, because the file of an earlier one would then stay in place.
+    fn writes_a_file(&self) -> bool {
+        self.html.is_some() || self.certify.is_some() || self.draft_mapping.is_some()
+    }
+
+    /// Prints the verdict on a check that is still running.
+    fn give_up(&self, models: &[&str], context: &Context) -> Exit {
+        if std::io::stderr().is_terminal() {
+            // The line of the progress bar has not been ended.
+            note("");
+        }
+        match self.print(&over_budget(models, "the time budget ran out"), context) {
+            Ok(()) => Exit::Unknown,
+            Err(error) => context.print_error(&error),
+        }
     }
 
     /// Reads and checks the history. Leaves it in `whole` if it had to be in memory.
@@ -386,6 +412,12 @@ impl Check {
         options.certify = self.certify.is_some();
         options.threads = self.threads;
     }
+}
+
+fn over_budget(models: &[&str], cause: impl Display) -> Vec<Report> {
+    let reason = format!("{cause}; raise it with --budget");
+    let unknown = |model: &&str| Report::unknown(model, &reason);
+    models.iter().map(unknown).collect()
 }
 
 /// The report for a program of a run. A history may come from anyone, so only `--model` runs code.
