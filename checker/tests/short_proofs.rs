@@ -1,6 +1,6 @@
 //! One wrong answer has a proof of at most ten operations. `docs/checker.md` lists the exceptions.
 
-use ordeal_checker::history::Type;
+use ordeal_checker::history::{History, Op, Type};
 use ordeal_checker::{Model, Options, Report, Verdict, check, models};
 
 use crate::random::{rounds, seed};
@@ -9,13 +9,15 @@ use crate::services::{self, Plan, WrongAnswers};
 
 const OPERATIONS_MAX: usize = 10;
 
-/// No single answer violates `stats`. A proof about a lock goes back to an acquire that no release can excuse,
+/// No single answer violates `stats`. A proof about a mutex goes back to an acquire that no release can excuse,
 /// and keeps all operations since.
-const EXEMPT: [&str; 3] = ["stats", "mutex", "lock"];
+const EXEMPT: [&str; 2] = ["stats", "mutex"];
+
+/// Their proofs may have to show that all operations of unknown outcome were used up.
+const WITHOUT_TIMEOUTS: [&str; 2] = ["set", "lock"];
 
 fn plan(model: &'static Model, wrong_answers: WrongAnswers, seed: u64) -> Plan {
-    // A proof about a set may have to show that all operations of unknown outcome were used up.
-    let has_timeouts = seed % 2 == 1 && *model != models::set::MODEL;
+    let has_timeouts = seed % 2 == 1 && !WITHOUT_TIMEOUTS.contains(&model.name());
     Plan {
         model,
         operations: 1_000,
@@ -89,5 +91,33 @@ fn one_wrong_answer_has_a_short_proof() {
             proofs += 1;
         }
         assert!(proofs > 0, "no wrong answer of {model} was found");
+    }
+}
+
+/// The exceptions are no weakness of the checker: here, each proof needs every acquire.
+#[test]
+fn some_violations_of_a_mutex_have_no_short_proof() {
+    const RELEASES: u32 = 2 * OPERATIONS_MAX as u32;
+    const ACQUIRES: u32 = RELEASES + 2;
+    let verdict_if_timed_out = |timed_out: Option<u32>| {
+        let mut history = History::new();
+        for process in 0..ACQUIRES {
+            let outcome = if Some(process) == timed_out {
+                Type::Info
+            } else {
+                Type::Ok
+            };
+            history.push(&Op::new(process, Type::Invoke, "acquire", ()));
+            history.push(&Op::new(process, outcome, "acquire", ()));
+            if process < RELEASES {
+                history.push(&Op::new(ACQUIRES + process, Type::Invoke, "release", ()));
+            }
+        }
+        check(&history, &Options::new(models::mutex::MODEL)).verdict
+    };
+
+    assert_eq!(verdict_if_timed_out(None), Verdict::Invalid);
+    for acquire in 0..ACQUIRES {
+        assert_eq!(verdict_if_timed_out(Some(acquire)), Verdict::Valid);
     }
 }

@@ -2,8 +2,12 @@
 
 use ordeal_checker::history::generate::{Anomaly, Isolation, Object, Recipe, generate};
 use ordeal_checker::history::{History, Op, Type};
+use ordeal_checker::transactions::Level;
 use ordeal_checker::{Model, Options, Verdict, check, models};
 use serde_json::{Value, json};
+
+use crate::read_text;
+use crate::services::{self, Plan, WrongAnswers};
 
 /// The number of operations in the proof that one client's calls are invalid.
 fn proof_length(model: &Model, calls: impl Iterator<Item = (&'static str, Value, Value)>) -> usize {
@@ -16,6 +20,18 @@ fn proof_length(model: &Model, calls: impl Iterator<Item = (&'static str, Value,
     let report = check(&ops.collect::<History>(), &Options::new(model.clone()));
     assert_eq!(report.verdict, Verdict::Invalid, "{:?}", report.reason);
     report.counterexample.len() / 2
+}
+
+fn with_timeouts(model: &'static Model) -> Plan {
+    Plan {
+        model,
+        operations: 20_000,
+        clients: 10,
+        keys: 10,
+        unknown: 0.01,
+        wrong_answers: WrongAnswers::None,
+        seed: 0,
+    }
 }
 
 #[test]
@@ -43,14 +59,47 @@ fn one_stale_read_of_a_counter_takes_two_operations_to_prove() {
 }
 
 #[test]
+fn one_lost_addition_after_timeouts_takes_three_operations_to_prove() {
+    let call = |process, type_, f, argument: Value, answer: Value| {
+        [
+            Op::new(process, Type::Invoke, f, argument),
+            Op::new(process, type_, f, answer),
+        ]
+    };
+    let mut ops = Vec::new();
+    let mut sum = 0;
+    for number in 1..1_000 {
+        let amount = 2 + number % 3;
+        let is_lost = number == 900;
+        ops.extend(call(number, Type::Info, "add", json!(7), json!(7)));
+        ops.extend(call(0, Type::Ok, "add", json!(amount), json!(amount)));
+        sum += if is_lost {
+            0
+        } else {
+            amount + 7 * (number % 2)
+        };
+        ops.extend(call(0, Type::Ok, "read", Value::Null, json!(sum)));
+    }
+
+    let report = check(
+        &ops.into_iter().collect(),
+        &Options::new(models::counter::MODEL),
+    );
+    assert_eq!(report.verdict, Verdict::Invalid, "{:?}", report.reason);
+    assert_eq!(report.counterexample.len() / 2, 3);
+}
+
+#[test]
 fn a_counter_with_timeouts_has_a_verdict() {
-    let history = generate(&Recipe {
-        object: Object::Counter,
-        operations: 10_000,
-        unknown: 0.01,
-        ..Recipe::default()
-    });
-    let report = check(&history, &Options::new(models::counter::MODEL));
+    let history = read_text(&services::jsonl(Plan {
+        keys: 1,
+        operations: 50_000,
+        ..with_timeouts(&models::counter::MODEL)
+    }));
+    // Far too little for the general search.
+    let mut options = Options::new(models::counter::MODEL);
+    options.budget.memory_bytes = 30 << 20;
+    let report = check(&history, &options);
     assert_eq!(report.verdict, Verdict::Valid, "{:?}", report.reason);
 }
 
@@ -69,5 +118,21 @@ fn long_histories_of_several_registers_have_the_verdicts_of_transactions() {
         let report = check(&history, &Options::new(models::multi_register::MODEL));
         assert_eq!(report.verdict, verdict, "{:?}", report.reason);
         assert!(report.counterexample.len() <= 20);
+    }
+}
+
+#[test]
+fn one_stale_read_among_many_blind_writes_leaves_serializability_decided() {
+    // The problem is NP-complete: with seed 4, the search does not end.
+    for seed in [1, 2, 3, 5, 6] {
+        let history = read_text(&services::jsonl(Plan {
+            wrong_answers: WrongAnswers::One,
+            seed,
+            ..with_timeouts(&models::rw_register::MODEL)
+        }));
+        let mut options = Options::new(models::rw_register::MODEL);
+        options.set_level(Level::Serializable.into());
+        let report = check(&history, &options);
+        assert_ne!(report.verdict, Verdict::Unknown, "{:?}", report.reason);
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use hashbrown::HashMap;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::history::entry::Entry;
 use crate::history::{Json, Outcome};
@@ -204,8 +204,13 @@ impl<'a> Log<'a> {
 
         if let Some((offset, value, _)) = undelivered.first() {
             tally.count("unread", undelivered.len() as u64);
+            let of_key = match &tally.key {
+                Value::Null => String::new(),
+                key => format!(" of key {key}"),
+            };
             tally.undecided(format!(
-                "acknowledged records are unseen: no poll reached {value} at offset {offset}"
+                "acknowledged records are unseen: no poll reached {value} at offset {offset}{of_key}; \
+                 end the history by polling each log to its end"
             ));
         }
     }

@@ -62,7 +62,8 @@ impl Circumstances {
         }
         let violations = property.violations();
         let finding = violations.iter().find(|it| !it.ops.is_empty())?;
-        let (ops, last) = (&finding.ops, decisive_response(finding)?);
+        let ops = &finding.ops;
+        let last = decisive_response(finding)?;
         let since_ns = ops.iter().map(|op| op.time).min()?;
         let before = || before_proof(since_ns, last.time, faults);
         let is_lost = finding.kind == Kind::LostWrite;
