@@ -196,6 +196,15 @@ mod tests {
     }
 
     #[test]
+    fn a_leader_that_sends_a_snapshot_does_not_install_it() {
+        let standard = Installations::of(&ordeal_playbook::scenes::standard_signs()[SITUATION]);
+        let of_receivers = "raft: Installed remote snapshot\napplying snapshot at index 7\nreceived snapshot of n1\n";
+        assert_eq!(standard.matches(of_receivers).len(), 3);
+        let of_sender = "raft: installing snapshot on: peer=n3 id=3-213";
+        assert!(standard.matches(of_sender).is_empty());
+    }
+
+    #[test]
     fn only_the_same_installation_over_a_long_time_is_a_loop() {
         assert_eq!(
             repetitions(12, |_| "Installing snapshot 80".into()),
