@@ -80,6 +80,8 @@ state: {http: {path: /state}, answer: "[json.applied, json.values]"}
 chores:
   snapshot: [{method: POST, path: /snapshot}]
 
+# Known failures of 1.7.3: a leader refuses all writes with "leadership transfer in progress", as in
+# https://github.com/hashicorp/raft/issues/696, and a member keeps installing snapshots, as in https://github.com/hashicorp/raft/issues/697
 # A known failure of 1.1.2: after a pause, a term goes back, as in https://github.com/hashicorp/raft/issues/695
 promises:
   available_within: 30s
