@@ -10,10 +10,13 @@ use rand::{Rng, RngExt};
 
 use super::super::OVERLAP;
 use super::super::templates::{Role, Template};
-use super::{Acts, millis};
+use super::{Acts, DOWN, millis};
 
-/// How often an administrator asks while a node is away.
-const REQUESTS: RangeInclusive<usize> = 1..=3;
+/// How often an administrator asks while a node is away. One who gets no answer asks again.
+const REQUESTS: RangeInclusive<usize> = 2..=3;
+
+/// The share of these requests' acts in which the leader is cut off too.
+const LEADER_GOES: f64 = 0.8;
 
 impl<'a, R: Rng> Acts<'a, R> {
     pub(super) fn of_traffic(&mut self, role: Role) -> Option<&'a Template> {
@@ -42,14 +45,17 @@ impl<'a, R: Rng> Acts<'a, R> {
     }
 
     /// An administrator does not know that a node is away, and asks for something that needs it. Often the leader is then cut off
-    /// with these requests still open. It keeps its memory, and may lead again.
+    /// with these requests still open. It keeps its memory, and must be able to lead again.
     pub(super) fn meddling(&mut self) -> Option<f64> {
-        let (request, absence) = (self.of_traffic(Role::Blind)?, self.absence()?);
-        let (victim, away) = (self.node(), self.time(2.0, 16.0));
+        let request = self.of_traffic(Role::Blind)?;
+        let absence = self.template(&DOWN)?;
+        let victim = self.node();
+        // Retries back off, so only a long absence finds the others asleep.
+        let away = self.time(6.0, 16.0);
         self.add(absence, &victim, away, When::after_recovery());
 
         // The requests may also come when it is back, but has not caught up.
-        let mut delay = away * self.random.random_range(0.3..1.2);
+        let mut delay = away * self.random.random_range(0.5..1.1);
         let mut seconds = delay;
         for _ in 0..self.random.random_range(REQUESTS) {
             self.add(request, &victim, 0.0, When::after_previous(millis(delay)));
@@ -58,17 +64,22 @@ impl<'a, R: Rng> Acts<'a, R> {
         }
 
         let outage = self.template(&[Role::Absence]);
-        if let Some(outage) = outage.filter(|_| self.random.random_bool(0.7)) {
+        if let Some(outage) = outage.filter(|_| self.random.random_bool(LEADER_GOES)) {
             let (leader, lasts) = (self.leader(), self.time(1.0, 3.0));
             // Not `previous`, which would wait for the answer to the last request.
             let when = When::cued(Cue::BeforePrevious);
             self.add(outage, &leader, lasts, when);
             self.aim(OVERLAP, true);
-
-            let successor = self.node();
-            self.add(request, &successor, 0.0, When::after_recovery());
-            seconds += lasts + self.recovery();
+            seconds += lasts + self.lead_in_turn(request);
         }
         Some(seconds.max(away))
+    }
+
+    /// Each node leads once, with whatever is stuck in its memory. Returns how many seconds that takes.
+    fn lead_in_turn(&mut self, transfer: &Template) -> f64 {
+        for name in self.names {
+            self.add(transfer, &Target::node(name), 0.0, When::after_recovery());
+        }
+        self.recovery()
     }
 }
