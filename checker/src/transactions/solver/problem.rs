@@ -132,8 +132,8 @@ impl Problem {
         }
 
         // Each write as its key and its place.
-        let placed = |write: &Write| Some((write.key, place_of[write.node as usize]?));
-        let mut writes: Vec<(u32, u32)> = self.writes.iter().filter_map(placed).collect();
+        let key_and_place = |write: &Write| Some((write.key, place_of[write.node as usize]?));
+        let mut writes: Vec<(u32, u32)> = self.writes.iter().filter_map(key_and_place).collect();
         writes.sort_unstable();
 
         let misses_a_write = |read: &Read| {
