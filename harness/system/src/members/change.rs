@@ -64,6 +64,13 @@ impl Observation {
             .filter(|_| !self.uninformed.contains(node));
         lag.is_some_and(|lag| *lag <= CAUGHT_UP_LAG_MAX)
     }
+
+    /// True if a majority of the voters report these voters. A leader that is cut off has them to itself.
+    fn is_widely_known(&self) -> bool {
+        self.configuration.as_ref().is_some_and(|members| {
+            2 * members.voters.intersection(&self.agreeing).count() > members.voters.len()
+        })
+    }
 }
 
 /// Why a system did not accept a change.
@@ -160,10 +167,15 @@ impl Members {
         );
         let (mut tried, mut accepted) = (false, false);
         let mut problem = "there is no leader".to_owned();
+        // A node that leaves is then stopped, so the next leader must not be able to undo its removal.
+        let needs_majority = matches!(change, Change::Remove | Change::Replace)
+            && self.definition.view.committed.is_none();
         let is_done = |now: &Observation, accepted: bool| match (change, &now.configuration) {
             (Change::Transfer, _) => now.leader.as_deref() == Some(target),
             (_, Some(members)) => {
-                members.shows(change, target, other) && (accepted || !members.is_uncommitted)
+                let is_final =
+                    !members.is_uncommitted && (!needs_majority || now.is_widely_known());
+                members.shows(change, target, other) && (accepted || is_final)
             }
             (_, None) => false,
         };
@@ -370,5 +382,32 @@ impl Members {
         } else {
             Err(Refusal::Final(why))
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Configuration;
+
+    #[test]
+    fn a_removal_that_only_a_cut_off_leader_reports_is_not_widely_known() {
+        let names = |text: &str| text.split(' ').map(str::to_owned).collect();
+        let is_widely_known = |agreeing| {
+            let configuration = Configuration {
+                voters: names("n2 n3"),
+                ..Configuration::default()
+            };
+            let seen = Observation {
+                configuration: Some(configuration),
+                agreeing: names(agreeing),
+                ..Observation::default()
+            };
+            seen.is_widely_known()
+        };
+
+        assert!(!is_widely_known("n3"));
+        assert!(!is_widely_known("n1 n3"), "the node that leaves has no say");
+        assert!(is_widely_known("n2 n3"));
     }
 }

@@ -126,7 +126,12 @@ impl Members {
         let first = configuration.iter();
         let others = first.flat_map(|first| self.other_groups(&reports, first, groups.len()));
         let uninformed = reports.iter().filter(|(_, it)| it.view.voters.is_empty());
+        let agreeing = reports.iter().filter(|(_, report)| {
+            let latest = configuration.as_ref();
+            latest.is_some_and(|latest| latest.voters == report.view.voters)
+        });
         Observation {
+            agreeing: agreeing.map(|(node, _)| (*node).to_owned()).collect(),
             uninformed: uninformed.map(|(node, _)| (*node).to_owned()).collect(),
             other_groups: others.collect(),
             lags: of_leader.map_or_else(BTreeMap::new, |it| self.lags_in(&it.answer)),
@@ -272,6 +277,8 @@ pub struct Observation {
     pub responding: BTreeSet<String>,
     /// The nodes that respond, but know no members yet.
     pub uninformed: BTreeSet<String>,
+    /// The nodes that report the voters of `configuration`.
+    pub agreeing: BTreeSet<String>,
 }
 
 /// A node's response to the view's request.
