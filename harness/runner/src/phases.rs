@@ -1,5 +1,6 @@
 //! The phases of a run on a deployed system, from the first operation to the final reads.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -295,11 +296,11 @@ impl<'a> Run<'a> {
                 let why = deadline.and_then(|it| it.leaves_out(at, has_lost_voter));
                 why.map(|why| injection.turns.leave_out(at, why)).is_some()
             };
-            if !ending
-                .unless(injection.turns.finish_first(at, limit))
-                .await?
-            {
-                return None;
+            let finishing = self.finish_turns(at, limit, injection, load);
+            match ending.unless(finishing).await? {
+                TurnsEnd::Over => {}
+                TurnsEnd::NeverStruck => return None,
+                TurnsEnd::LeftBehind(observed) => return Some(observed),
             }
             if is_left_out(has_lost_voter) {
                 continue;
@@ -343,10 +344,49 @@ impl<'a> Run<'a> {
             }
             injection.turns.cue(at);
         }
-        ending
-            .unless(injection.turns.finish_first(cues.len(), limit))
-            .await;
-        None
+        let finishing = self.finish_turns(cues.len(), limit, injection, load);
+        match ending.unless(finishing).await? {
+            TurnsEnd::LeftBehind(observed) => Some(observed),
+            TurnsEnd::Over | TurnsEnd::NeverStruck => None,
+        }
+    }
+
+    /// Waits until the first turns are over. If they end in a `silence`, that goes on until every member has caught up,
+    /// because the next write could free one that is stuck.
+    async fn finish_turns(
+        &self,
+        turns: usize,
+        limit: Duration,
+        injection: &Injection,
+        load: &Load,
+    ) -> TurnsEnd {
+        // Commands cannot be paused, and may write.
+        let can_be_silent = self.context.plan.loaded.playbook.commands.is_empty();
+        let mut finishing = pin!(injection.turns.finish_first(turns, limit));
+        tokio::select! {
+            are_over = &mut finishing => {
+                return if are_over { TurnsEnd::Over } else { TurnsEnd::NeverStruck };
+            }
+            () = injection.turns.closing_silence(turns), if can_be_silent => {}
+        }
+
+        let (silence, _are_over) = tokio::join!(load.silencer.silence(), finishing);
+        if silence.is_none() {
+            return TurnsEnd::Over;
+        }
+
+        let members = Membership::ask(self.context, injection).await;
+        let mut recovery = self.begin_recovery(&members, injection).await;
+        let mut observed = Observed {
+            members: members.nodes.iter().map(|node| node.name.clone()).collect(),
+            ..Observed::default()
+        };
+        self.await_catch_up(&mut recovery, &mut observed).await;
+        if observed.problems.is_empty() {
+            TurnsEnd::Over
+        } else {
+            TurnsEnd::LeftBehind(observed)
+        }
     }
 
     /// Goes into overtime while a period has had too few successful operations, or `lacks_more` is true.
@@ -395,6 +435,15 @@ impl<'a> Run<'a> {
         seen.clients_failed = self.recording.failure.initialized();
         seen.errors.extend(self.recording.failure.get().cloned());
     }
+}
+
+/// How the wait for some turns with `from` has ended.
+enum TurnsEnd {
+    Over,
+    /// The event of one did not come.
+    NeverStruck,
+    /// A member did not catch up in the silence at their end.
+    LeftBehind(Observed),
 }
 
 /// The members of the cluster after the faults.

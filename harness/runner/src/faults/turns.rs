@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
-use ordeal_nemesis::{Fault, NemesisError};
+use ordeal_nemesis::{Fault, NemesisError, Target};
 use ordeal_playbook::{Cue, While};
 use ordeal_store::verdict::{FaultRecord, Outage};
 use ordeal_system::generator;
@@ -265,6 +265,21 @@ impl Turns {
             self.calm().await;
         }
         are_over(&self.shared.board.borrow())
+    }
+
+    /// Waits until all that is left of the first turns is a `silence` of all clients, which ends an act.
+    pub(crate) async fn closing_silence(&self, turns: usize) {
+        let is_closing = |turn: &Turn| {
+            turn.entry.fault == Fault::silence(Target::All)
+                && turn.stage == Stage::Installed
+                && turn.follows_previous()
+        };
+        let is_all_that_is_left = |board: &Board| {
+            let first = board.turns[..turns].iter();
+            let mut left = first.filter(|turn| turn.stage < Stage::Over).peekable();
+            left.peek().is_some() && left.all(is_closing)
+        };
+        self.shared.wait(is_all_that_is_left).await;
     }
 
     /// Begins a turn with `from: recovery`.

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::support::{Lab, Run, assert_contains};
+use crate::support::{Lab, Run, assert_contains, read};
 
 /// Our node, with a probe that reports what a flawed n2 would.
 const SYSTEM: &str = r#"
@@ -104,4 +104,31 @@ fn a_member_that_keeps_installing_snapshots_is_invalid_at_any_position() {
     let looping = recovery(&lab, PLAYBOOK, "snapshots");
     assert_eq!(looping["verdict"], "invalid");
     assert_contains(reason(&looping), &["n2 keeps installing snapshots"]);
+}
+
+#[test]
+fn a_silence_that_ends_an_act_lasts_until_every_member_has_caught_up() {
+    let Some(lab) = lab("silence") else { return };
+    let act = "\
+  - {pause: n2, from: recovery, for: 300ms}
+  - {silence: all, from: before-heal, for: 2s}
+";
+    let playbook = format!("{PLAYBOOK}  {act}");
+    assert_eq!(recovery(&lab, &playbook, "none")["verdict"], "valid");
+
+    let stuck = recovery(&lab, &playbook, "stuck");
+    assert_contains(reason(&stuck), &["n2 has not caught up"]);
+
+    // A member is watched for at least 10 s, and no client begins anything meanwhile.
+    let results = lab.results();
+    let faults = results["faults"].as_array().expect("a list");
+    let silence = faults.iter().find(|it| it["kind"] == "silence").unwrap();
+    let planned_end = silence["end_ns"].as_u64().unwrap();
+    let watched = planned_end..planned_end + 5_000_000_000;
+    let history = read(&lab.folder.join("store/latest/history.jsonl"));
+    let lines = history.lines().flat_map(serde_json::from_str::<Value>);
+    let invoked = lines.filter(|it| it["type"] == "invoke");
+    let times: Vec<u64> = invoked.filter_map(|it| it["time"].as_u64()).collect();
+    assert!(!times.is_empty());
+    assert!(!times.iter().any(|time| watched.contains(time)));
 }
