@@ -11,7 +11,8 @@ use crate::objects::counter::Counter;
 use crate::report::Verdict;
 
 const IF_UNDECIDED: &str = "with different amounts, a search must find the additions that make up each answer; \
-    equal amounts or more keys help, and `--model counter-bounds` needs no search";
+    a larger --budget, equal amounts or more keys help. `--model counter-bounds` needs no search, but only finds answers \
+    that are too small or too large";
 
 /// `add`, `dec`, `add-and-get`, `read`.
 pub const MODEL: Model = Model {

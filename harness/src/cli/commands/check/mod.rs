@@ -212,7 +212,8 @@ impl Check {
             // The line of the progress bar has not been ended.
             note("");
         }
-        match self.print(&over_budget(models, "the time budget ran out"), context) {
+        let cause = "the time budget ran out, which includes the wait for input";
+        match self.print(&over_budget(models, cause), context) {
             Ok(()) => Exit::Unknown,
             Err(error) => context.print_error(&error),
         }
