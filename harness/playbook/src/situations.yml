@@ -3,6 +3,5 @@ election: '(?i)(became|entering|role=) ?(pre-?)?candidate|(starting|begin\w*) (a
 leader-changed: '(?i)(became|become|becoming|entering|role=) ?(the )?leader|\bLEADING\b|election (won|succeeded)'
 log-truncated: '(?i)truncat\w+ (the )?(unstable )?(log|entries)|found conflict|clearing log suffix'
 snapshot-taken: '(?i)snapshotting|snapshot (written|saved|complete|created)|(saved|saving|taking|triggering|creating|starting) (a |new )*snapshot'
-snapshot-sent: '(?i)snapshot sent|(sending|sent) (a |the |merged |database )*snap|installing snapshot on'
-# "installing snapshot on" is what a sender logs.
-snapshot-installed: '(?i)snapshot installed|(installing|installed|applying|receiving|received|getting) (a |the |remote |database )*snapshot($|\S| ($|[^o]|o[^n]))'
+snapshot-sent: '(?i)snapshot sent|(sending|sent) (a |the |merged |database )*snap'
+snapshot-installed: '(?i)snapshot installed|(installing|installed|applying|receiving|received|getting) (a |the |remote |database )*snapshot'

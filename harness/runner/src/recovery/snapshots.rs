@@ -15,6 +15,9 @@ use crate::Deployed;
 /// The name of the log lines under `promises.situations`.
 const SITUATION: &str = "snapshot-installed";
 
+/// The standard sign also matches these words, which say that a leader sends a snapshot to another node.
+const OF_SENDER: &str = "installing snapshot on";
+
 /// The most bytes that are read of a log at a time.
 const BYTES_MAX: u64 = 32 << 10;
 
@@ -118,7 +121,8 @@ impl Installations {
 
     fn matches<'a>(&self, text: &'a str) -> Vec<&'a str> {
         let is_sign = |line: &&str| self.sign.as_ref().is_ok_and(|sign| sign.is_match(line));
-        text.lines().filter(is_sign).collect()
+        let of_receiver = text.lines().filter(|line| !line.contains(OF_SENDER));
+        of_receiver.filter(is_sign).collect()
     }
 
     fn without_time(&self, line: &str) -> String {
