@@ -28,7 +28,8 @@ impl History<'_> {
         // The sums of all positive, and of all negative amounts, before each operation in an order.
         let sums = |order: &[u32]| {
             let mut sums = vec![(0, 0)];
-            let (mut added, mut subtracted) = (0, 0);
+            let mut added = 0;
+            let mut subtracted = 0;
             for &it in order {
                 added += self.amount(it).max(0);
                 subtracted += self.amount(it).min(0);
@@ -124,7 +125,8 @@ impl History<'_> {
                 }
             };
             (next_from < to).then(|| {
-                let (one_words, other_words) = (words(from, to), words(next_from, next_to));
+                let one_words = words(from, to);
+                let other_words = words(next_from, next_to);
                 let reason = format!(
                     "one operation {one_words}, another {other_words}, but nothing was subtracted"
                 );

@@ -53,6 +53,7 @@ impl History<'_> {
             .partition(|&it| self.timed(it).is_open());
         let mut unknown = unknown.into_iter().peekable();
         let mut known = known.into_iter().peekable();
+
         // The `add`s that were invoked, with the earliest return first.
         let mut waiting: BinaryHeap<Reverse<(u32, u32)>> = BinaryHeap::new();
         let mut order = Vec::with_capacity(self.operations.len());
@@ -64,6 +65,8 @@ impl History<'_> {
             order.extend(&value.reads);
             let starts = value.observers().map(|it| gaps.first[it as usize]);
             now = starts.fold(now, u32::max);
+
+            // An `add` that has returned by now would be part of this value.
             let is_invoked = |&it: &u32| gaps.first[it as usize] <= now;
             while let Some(add) = known.next_if(is_invoked) {
                 waiting.push(Reverse((gaps.last[add as usize], add)));
@@ -71,6 +74,8 @@ impl History<'_> {
             if waiting.peek().is_some_and(|Reverse((last, _))| *last < now) {
                 return Err(at);
             }
+
+            // An `add` with an answer is the only step to the next value.
             if let Some(add) = value.next_add {
                 if gaps.last[add as usize] < now {
                     return Err(at);
@@ -78,6 +83,8 @@ impl History<'_> {
                 order.push(add);
                 continue;
             }
+
+            // Otherwise the `add`s that return first make up the difference.
             let Some(next) = values.get(at + 1) else {
                 break;
             };
@@ -97,6 +104,8 @@ impl History<'_> {
             chosen.sort_unstable();
             order.extend(chosen);
         }
+
+        // The others take effect after the last answer.
         let mut rest: Vec<u32> = waiting.into_iter().map(|Reverse((_, add))| add).collect();
         rest.extend(known);
         rest.sort_unstable();
