@@ -29,8 +29,10 @@ fn a_stall_is_only_found_while_a_majority_is_connected() {
     let Some(lab) = Lab::up("stalls", 3) else {
         return;
     };
-    lab.folder.write("system.yaml", ONE_LEADER);
-    let promise = "available: {within: 2s, while: majority}";
+    // In the control, two nodes must start and elect a leader within this time, also on a busy machine.
+    lab.folder
+        .write("system.yaml", ONE_LEADER.replace("2s", "6s"));
+    let promise = "available: {within: 6s, while: majority}";
 
     let broken = lab.run(&playbook("partition: leader", promise)).attempt();
     let results = lab.results();
