@@ -154,54 +154,91 @@ impl<'a> Iterator for Parts<'a> {
         if self.0.is_empty() {
             return None;
         }
-        let (part, rest) = self.0.split_at(first_length(self.0));
-        self.0 = rest.get(1..).unwrap_or_default();
-        Some(Json::new(part))
+        let (part, length) = first_value(self.0);
+        self.0 = self.0.get(length + 1..).unwrap_or_default();
+        Some(part)
     }
 }
 
-/// By byte: true if it can end a value, or begin one that has separators in it.
-const IS_PUNCTUATION: [bool; 256] = {
-    let mut table = [false; 256];
-    let mut byte = 0_u8;
-    while byte < 128 {
-        table[byte as usize] = matches!(byte, b',' | b':' | b'"' | b'[' | b']' | b'{' | b'}');
-        byte += 1;
+/// The first of some values, and the length of its text.
+#[inline]
+fn first_value(text: &[u8]) -> (Json<'_>, usize) {
+    let length = match text[0] {
+        b'[' | b'{' => container_length(text),
+        b'"' => closing_quote(text) + 1,
+        _ => return first_scalar(text),
+    };
+    (Json::Text(&text[..length]), length)
+}
+
+/// Like [`first_value`], for a number, a boolean or null. A natural number is parsed while its end is sought.
+#[inline]
+fn first_scalar(text: &[u8]) -> (Json<'_>, usize) {
+    let mut number = 0;
+    let mut digits = 0;
+    while let Some(digit @ b'0'..=b'9') = text.get(digits).filter(|_| digits < DIGITS_MAX) {
+        number = 10 * number + i64::from(digit - b'0');
+        digits += 1;
     }
+    if matches!(text.get(digits), None | Some(b',')) {
+        return (Json::Integer(number), digits);
+    }
+
+    let comma = text.iter().position(|&byte| byte == b',');
+    let length = comma.unwrap_or(text.len());
+    (Json::new(&text[..length]), length)
+}
+
+/// By byte: how it changes the depth of nesting, outside of strings.
+const NESTING: [i8; 256] = {
+    let mut table = [0; 256];
+    table[b'[' as usize] = 1;
+    table[b'{' as usize] = 1;
+    table[b']' as usize] = -1;
+    table[b'}' as usize] = -1;
     table
 };
 
-/// The length of the first of some values.
+/// The length of the list or the object with which a text begins.
+///
+/// Brackets and quotes are too frequent and too irregular for the processor to predict, so no branch depends on them.
 #[inline]
-fn first_length(text: &[u8]) -> usize {
-    let mut depth = 0_u32;
+fn container_length(text: &[u8]) -> usize {
+    let mut depth = 0_i32;
+    // All bits are set outside of a string, and none inside.
+    let mut outside = -1_i32;
     let mut at = 0;
-    while let Some(&byte) = text.get(at) {
-        if IS_PUNCTUATION[usize::from(byte)] {
-            match byte {
-                b'"' => at = closing_quote(text, at + 1),
-                b'[' | b'{' => depth += 1,
-                b']' | b'}' => depth -= 1,
-                _ if depth == 0 => return at,
-                _ => {}
-            }
-        }
+    loop {
+        let byte = text[at];
         at += 1;
+        if byte == b'\\' {
+            at += 1;
+            continue;
+        }
+
+        outside ^= -i32::from(byte == b'"');
+        depth += i32::from(NESTING[usize::from(byte)]) & outside;
+        if depth == 0 {
+            return at;
+        }
     }
-    text.len()
 }
 
-fn closing_quote(text: &[u8], mut at: usize) -> usize {
+/// The position of the quote that closes the string with which a text begins.
+#[inline]
+fn closing_quote(text: &[u8]) -> usize {
+    let mut at = 1;
     while text[at] != b'"' {
-        at += 1 + usize::from(text[at] == b'\\');
+        at += if text[at] == b'\\' { 2 } else { 1 };
     }
     at
 }
 
+/// So many digits cannot overflow.
+const DIGITS_MAX: usize = 18;
+
 #[inline]
 fn integer(text: &[u8]) -> Option<i64> {
-    /// So many digits cannot overflow.
-    const DIGITS_MAX: usize = 18;
     match text {
         [b'0'..=b'9', ..] if text.len() <= DIGITS_MAX => text.iter().try_fold(0, |number, byte| {
             byte.is_ascii_digit()
