@@ -68,9 +68,12 @@ fn a_budget_that_runs_out_while_decoding_is_reported() {
 
 #[test]
 fn a_search_that_runs_out_of_budget_is_unknown() {
-    // Even amounts are added, but an odd sum is read, within all bounds. Only trying every order
+    // An odd sum is read, within all bounds, but the only odd amount exceeds it. Only trying every order
     // would show that it is impossible.
-    let amount = |client| json!(2 << (client % 19));
+    let amount = |client| match client {
+        39 => json!(1_000_003),
+        _ => json!(2 << (client % 19)),
+    };
     let adds = (0..40).map(|client| Op::new(client, Type::Invoke, "add", amount(client)));
     let mut ops: Vec<Op> = adds.collect();
     for client in 0..40 {

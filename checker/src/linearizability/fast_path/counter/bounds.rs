@@ -8,6 +8,8 @@
 use std::cmp::Reverse;
 use std::collections::VecDeque;
 
+use num_integer::Integer;
+
 use super::History;
 use crate::linearizability::evidence::Contradiction;
 use crate::sort::Sort;
@@ -22,6 +24,27 @@ struct Floor {
 }
 
 impl History<'_> {
+    /// An answer that no amounts add up to, because they have a common divisor: an odd one among even amounts.
+    pub(super) fn off_the_grid(&self) -> Option<Contradiction> {
+        let mut divisor = 0_i128;
+        for number in self.numbers() {
+            divisor = divisor.gcd(&self.amount(number));
+            if divisor == 1 {
+                return None;
+            }
+        }
+
+        let is_off =
+            |&(_, answer): &(u32, i128)| divisor > 0 && (answer - self.initial) % divisor != 0;
+        let wrong = self.answered().filter(is_off);
+        let (number, answer) = wrong.min_by_key(|&(number, _)| self.timed(number).ret)?;
+        let reason = format!(
+            "the counter began at {}, and every amount is a multiple of {divisor}, so it was never {answer}",
+            self.initial
+        );
+        Some(Contradiction::new(vec![number], reason))
+    }
+
     /// An answer that is too large or too small.
     pub(super) fn out_of_bounds(&self) -> Option<Contradiction> {
         let returned = self.returned();

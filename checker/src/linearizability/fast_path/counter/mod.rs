@@ -31,6 +31,10 @@ impl FastPath<CounterOp> for Counter {
             operations,
             ops,
         };
+        if let Some(contradiction) = history.off_the_grid() {
+            return Err(contradiction.into());
+        }
+
         let has_subtractions = ops.iter().any(|op| op.amount() < 0);
         match history.out_of_bounds() {
             Some(bounds) if has_subtractions => return Err(bounds.into()),
