@@ -104,6 +104,39 @@ fn a_counter_with_timeouts_has_a_verdict() {
 }
 
 #[test]
+fn one_odd_read_among_even_amounts_is_its_own_proof() {
+    let mut sum = 0;
+    let calls = (1..5_000).flat_map(|number| {
+        let amount = 2 + 2 * (number % 3);
+        sum += amount;
+        let answer = sum + i64::from(number == 4_500);
+        [
+            ("add", json!(amount), json!(amount)),
+            ("read", Value::Null, json!(answer)),
+        ]
+    });
+    assert_eq!(proof_length(&models::counter::MODEL, calls), 1);
+}
+
+#[test]
+fn a_lock_that_is_held_twice_after_many_timeouts_is_refuted_nearby() {
+    let history = read_text(&services::jsonl(Plan {
+        operations: 100_000,
+        clients: 16,
+        wrong_answers: WrongAnswers::One,
+        seed: 11,
+        ..with_timeouts(&models::lock::MODEL)
+    }));
+    // Far too little to go back through all earlier choices.
+    let mut options = Options::new(models::lock::MODEL);
+    options.budget.memory_bytes = 30 << 20;
+
+    let report = check(&history, &options);
+    assert_eq!(report.verdict, Verdict::Invalid, "{:?}", report.reason);
+    assert!(report.counterexample.len() <= 20);
+}
+
+#[test]
 fn long_histories_of_several_registers_have_the_verdicts_of_transactions() {
     for (anomaly, verdict) in [
         (None, Verdict::Valid),

@@ -2,11 +2,15 @@
 
 use serde_json::Value;
 
+use super::local_proof::LocalProof;
+
 /// The known cause of a violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Evidence {
     /// Operations near the cause.
     Near(Vec<u32>),
+    /// A proof that has yet to be shrunk.
+    Local(LocalProof),
     /// A proof.
     Contradiction(Contradiction),
 }
@@ -16,6 +20,7 @@ impl Evidence {
         match self {
             Evidence::Contradiction(contradiction) => &contradiction.operations,
             Evidence::Near(operations) => operations,
+            Evidence::Local(proof) => std::slice::from_ref(&proof.stuck),
         }
     }
 
@@ -23,7 +28,7 @@ impl Evidence {
     pub(crate) fn elements(&self) -> &[Value] {
         match self {
             Evidence::Contradiction(contradiction) => &contradiction.elements,
-            Evidence::Near(_) => &[],
+            Evidence::Near(_) | Evidence::Local(_) => &[],
         }
     }
 }

@@ -38,6 +38,8 @@ struct Proof {
     window: Option<Window>,
     /// The opinion of the second engine.
     is_confirmed: Option<bool>,
+    /// True if the time ran out while it was shrunk.
+    is_unfinished: bool,
 }
 
 impl Proof {
@@ -57,8 +59,12 @@ impl Proof {
                 is_confirmed: window
                     .is_confirmed(space, &tracker.with_timeout(CONFIRMATION_TIME_MAX)),
                 window: Some(window),
+                is_unfinished: false,
             };
         }
+
+        // The rest of the budget is for the confirmation, and for counting stale reads.
+        let shrinking = tracker.with_timeout(time / 4 * 3);
         let (core, cut): (Core, _) = match evidence {
             Evidence::Contradiction(contradiction) => {
                 let mut numbers = contradiction.operations.clone();
@@ -76,13 +82,15 @@ impl Proof {
                     contradiction.cut.map(|number| operations[number as usize]),
                 )
             }
-            // The rest of the budget is for the confirmation, and for counting stale reads.
-            Evidence::Near(near) => {
-                shrink::shrink_and_cut(space, operations, near, &tracker.with_timeout(time / 4 * 3))
-            }
+            Evidence::Near(near) => shrink::shrink_and_cut(space, operations, near, &shrinking),
+            Evidence::Local(proof) => (
+                proof.shrunk(space, operations, &shrinking),
+                Some(operations[proof.cut as usize]),
+            ),
         };
         let tracker = &tracker.with_timeout(CONFIRMATION_TIME_MAX);
         Proof {
+            is_unfinished: shrinking.check().is_err(),
             is_confirmed: shrink::is_confirmed(space, &core, tracker),
             core,
             cut,
@@ -105,6 +113,7 @@ pub(crate) fn explain(
         cut,
         window,
         is_confirmed,
+        is_unfinished,
     } = Proof::find(context, space, operations, evidence);
     let has_past = window.as_ref().is_some_and(|it| it.after.is_some());
     let timed: Vec<TimedOp> = core.iter().map(|&(_, it)| it).collect();
@@ -120,7 +129,7 @@ pub(crate) fn explain(
     let mut rows: Vec<usize> = described.iter().flat_map(Described::rows).collect();
     rows.sort_unstable();
 
-    let mut paragraphs = list(&described, &rows, evidence);
+    let mut paragraphs = list(&described, &rows, is_unfinished);
     paragraphs.extend(cut.map(|reset| {
         let index = history.index(reset.invoke as usize);
         format!("What ended before op {index} began does not matter: that operation sets the whole state.")
@@ -229,19 +238,21 @@ fn heading(operations: usize, scope: &str) -> String {
 }
 
 /// A heading, and a line for each operation. `rows` are their sorted rows.
-fn list(described: &[Described], rows: &[usize], evidence: &Evidence) -> Vec<String> {
+fn list(described: &[Described], rows: &[usize], is_unfinished: bool) -> Vec<String> {
     let mut paragraphs = vec![heading(described.len(), ", whatever else happened")];
     let lines = described.chunk_by(|one, next| one.is_repeated_by(next, rows));
     let lines: Vec<&[Described]> = lines.collect();
     let (hidden, shown) = lines.split_at(lines.len().saturating_sub(SHOWN_OPERATIONS_MAX));
     if !hidden.is_empty() {
         let count: usize = hidden.iter().map(|line| line.len()).sum();
-        paragraphs.push(match evidence {
-            Evidence::Contradiction(_) => format!("({count} earlier operations are not shown)"),
-            Evidence::Near(_) => format!(
-                "({count} earlier operations are not shown; a larger --budget may show which of them matter)"
-            ),
-        });
+        let advice = if is_unfinished {
+            "; a larger --budget may show which of them matter"
+        } else {
+            ""
+        };
+        paragraphs.push(format!(
+            "({count} earlier operations are not shown{advice})"
+        ));
     }
     paragraphs.extend(shown.iter().map(|repeats| line(repeats)));
     paragraphs

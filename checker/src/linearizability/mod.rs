@@ -6,6 +6,7 @@
 //!    one.
 //! 3. Otherwise [`search`] looks for a linearization, depth-first. If it takes long, [`frontier`],
 //!    a breadth-first search, gets a share of the steps: it is better at short invalid histories.
+//!    So does the search for a [`local_proof`], which is better at long ones.
 //! 4. [`rounds`] divides the budget between the keys.
 //! 5. If an object is not linearizable, [`shrink`] reduces its history to a few operations, and
 //!    [`explain`] describes them under the name of their [`diagnosis`]. [`replay`] proves valid
@@ -41,6 +42,7 @@ mod evidence;
 mod explain;
 mod fast_path;
 mod frontier;
+mod local_proof;
 mod partition;
 mod replay;
 mod report;
@@ -73,9 +75,11 @@ use custom::{CustomStates, Halt, Steps};
 use decode::Object;
 use evidence::Evidence;
 use fast_path::{FastPath, NoOrder};
+use local_proof::LocalProof;
 use partition::Partition;
 pub(crate) use report::replace_proof;
 use rounds::{Decision, FIRST_STEPS};
+use search::Unfinished;
 use state_space::{Answer, NumberedStates, RegisterStates, StateSpace, TimedOp};
 
 /// A hasty search that succeeds does so in one pass, so it gets the steps for that before the exact ones waste theirs.
@@ -119,7 +123,13 @@ pub(crate) fn check_registers(
                 zones::Outcome::Ambiguous => {
                     let (mut space, timed) = RegisterStates::new(&operations, initial);
                     // Registers are common enough for a search that is compiled for them.
-                    decide_by_search(context, &mut space, search::search, &timed, steps)
+                    decide_by_search(
+                        context,
+                        &mut space,
+                        search::search_or_suspect,
+                        &timed,
+                        steps,
+                    )
                 }
             }
         });
@@ -193,7 +203,9 @@ fn search_custom(context: &Context, objects: &[Object<u32>], steps: &Mutex<Steps
         let decision = decide_by_search(
             context,
             &mut space,
-            |space, operations, meter| search::search::<dyn StateSpace>(space, operations, meter),
+            |space, operations, meter| {
+                search::search_or_suspect::<dyn StateSpace>(space, operations, meter)
+            },
             &objects[number].operations,
             count,
         );
@@ -265,7 +277,9 @@ fn check<M: Specification>(
         decide_by_search(
             context,
             &mut space,
-            |space, operations, meter| search::search::<dyn StateSpace>(space, operations, meter),
+            |space, operations, meter| {
+                search::search_or_suspect::<dyn StateSpace>(space, operations, meter)
+            },
             operations,
             steps,
         )
@@ -291,25 +305,37 @@ fn check<M: Specification>(
 fn decide_by_search<S: StateSpace>(
     context: &Context,
     space: &mut S,
-    search: fn(&mut S, &[TimedOp], &mut Meter<'_>) -> Result<Answer, Exhausted>,
+    search: fn(&mut S, &[TimedOp], &mut Meter<'_>) -> Result<Answer, Unfinished>,
     operations: &[TimedOp],
     steps: u64,
 ) -> Result<Decision, Exhausted> {
-    const FRONTIER_SHARE: u64 = 8;
+    /// Each of the other methods gets this fraction of the steps.
+    const SHARE: u64 = 8;
     let (history, tracker) = (context.history, context.tracker);
     if steps == FIRST_STEPS
         && let Some(order) = revision_order::linearization(history, space, operations)
     {
         return Ok(Decision::Valid(Some(order)));
     }
+
     let answer = match search(space, operations, &mut Meter::new(tracker, steps)) {
-        Err(Exhausted::Steps) => {
-            let mut meter = Meter::new(tracker, steps / FRONTIER_SHARE);
-            frontier::search(space, operations, &mut meter)
+        Ok(answer) => answer,
+        Err(Unfinished {
+            cause: Exhausted::Steps,
+            suspect,
+        }) => {
+            // A user's model has its own kind of proof.
+            if let Some(suspect) = suspect.filter(|_| !space.is_custom())
+                && let mut meter = Meter::new(tracker, steps / SHARE)
+                && let Some(proof) = LocalProof::find(space, operations, suspect, &mut meter)
+            {
+                return Ok(Decision::Invalid(Evidence::Local(proof)));
+            }
+            frontier::search(space, operations, &mut Meter::new(tracker, steps / SHARE))?
         }
-        answer => answer,
+        Err(unfinished) => return Err(unfinished.cause),
     };
-    Ok(match answer? {
+    Ok(match answer {
         Answer::Linearizable(order) => Decision::Valid(Some(order)),
         Answer::Stuck(at) => Decision::Invalid(Evidence::Near(vec![at])),
     })

@@ -27,6 +27,9 @@ use crate::sort::Sort;
 /// The limit of each attempt.
 const ATTEMPT_STEPS: u64 = 200_000;
 
+/// The limit of the second search.
+const CONFIRMATION_STEPS: u64 = 2_000_000;
+
 /// A longer prefix is only tried with the fast paths: a search for an earlier violation in it takes
 /// longer than the rest of the proof.
 const SEARCHED_MAX: usize = 10_000;
@@ -76,10 +79,21 @@ pub(crate) fn shrink_and_cut(
         let plainer = without_timeouts(space, operations, &core, tracker);
         return (plainer.unwrap_or(core), None);
     };
-    let mut core = halve(space, later, Some(reset), tracker);
-    let reset = operations[reset as usize];
-    add_source(space, operations, &mut core, reset);
-    (core, Some(reset))
+    let core = shrink_after_cut(space, operations, later, reset, tracker);
+    (core, Some(operations[reset as usize]))
+}
+
+/// Reduces the invalid operations that are left after a cut at the one with the number `cut`.
+pub(super) fn shrink_after_cut(
+    space: &mut dyn StateSpace,
+    operations: &[TimedOp],
+    later: Core,
+    cut: u32,
+    tracker: &BudgetTracker,
+) -> Core {
+    let mut core = halve(space, later, Some(cut), tracker);
+    add_source(space, operations, &mut core, operations[cut as usize]);
+    core
 }
 
 /// If a proof has operations of unknown outcome: one for the same last answer that has none, and at most its length.
@@ -264,22 +278,34 @@ fn latest_cut(
         .filter(|(_, it)| !it.is_open() && space.resets(it.class))
         .collect();
     let mut at = 0;
-    while let Some(&(number, reset)) = resets.get(at).filter(|_| tracker.check().is_ok()) {
-        let overwrites = |it: TimedOp| space.effect(it.class) == Effect::Overwrites;
-        let mut later = core.clone();
-        later.retain(|(other, _)| operations[*other as usize].ret > reset.invoke);
-        // Those that may precede the reset must not depend on anything that was cut off.
-        let depends = |at: usize, other| {
-            let it = later[at].1;
-            other != number && it.invoke < reset.ret && !(overwrites(it) && overwrites(reset))
-        };
-        let later = without(space, &later, &depends).unwrap_or_else(|| later.clone());
+    while let Some(&(number, _)) = resets.get(at).filter(|_| tracker.check().is_ok()) {
+        let later = after_cut(space, operations, core, number);
         if later.len() < core.len() && is_linearizable(space, &later, tracker) == Some(false) {
             return Some((number, later));
         }
         at += 1 + at / 8;
     }
     None
+}
+
+/// What is left of some operations after a cut at the one with the number `cut`.
+pub(super) fn after_cut(
+    space: &dyn StateSpace,
+    operations: &[TimedOp],
+    core: &Core,
+    cut: u32,
+) -> Core {
+    let reset = operations[cut as usize];
+    let mut later = core.clone();
+    later.retain(|(other, _)| operations[*other as usize].ret > reset.invoke);
+
+    // Those that may precede the reset must not depend on anything that was cut off.
+    let overwrites = |it: TimedOp| space.effect(it.class) == Effect::Overwrites;
+    let depends = |at: usize, other| {
+        let (_, it) = later[at];
+        other != cut && it.invoke < reset.ret && !(overwrites(it) && overwrites(reset))
+    };
+    without(space, &later, &depends).unwrap_or(later)
 }
 
 /// Adds the last write before a cut whose value the last operation saw. The proof does not need it,
@@ -308,7 +334,7 @@ fn add_source(space: &mut dyn StateSpace, operations: &[TimedOp], core: &mut Cor
 }
 
 /// The operations up to a position. The outcome of those that return later is unknown.
-fn prefix(space: &dyn StateSpace, operations: &[TimedOp], end: u32) -> Core {
+pub(super) fn prefix(space: &dyn StateSpace, operations: &[TimedOp], end: u32) -> Core {
     until(space, (0..).zip(operations.iter().copied()), end)
 }
 
@@ -373,7 +399,10 @@ pub(crate) fn is_confirmed(
     tracker: &BudgetTracker,
 ) -> Option<bool> {
     let operations: Vec<TimedOp> = core.iter().map(|&(_, it)| it).collect();
-    let mut meter = Meter::new(tracker, ATTEMPT_STEPS * 10);
+    // Each step tries every operation of unknown outcome. With dozens of them, no number of steps suffices.
+    let unknown = operations.iter().filter(|it| it.is_open()).count() as u64;
+    let steps = CONFIRMATION_STEPS / (1 + unknown * unknown / 16);
+    let mut meter = Meter::new(tracker, steps);
     let answer = frontier::search(space, &operations, &mut meter).ok()?;
     Some(matches!(answer, Answer::Stuck(_)))
 }

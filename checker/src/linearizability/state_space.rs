@@ -401,4 +401,12 @@ impl<M: Specification> StateSpace for NumberedStates<'_, M> {
     fn decide(&self, operations: &[TimedOp], meter: &mut Meter<'_>) -> Option<bool> {
         self.decide?(operations, &self.ops, meter)
     }
+
+    fn remove_unneeded(&self, operations: &mut Vec<(u32, TimedOp)>) {
+        let op = |it: &TimedOp| &self.ops[it.class as usize];
+        let known = operations.iter().filter(|(_, it)| !it.is_open());
+        let known: Vec<&M::Op> = known.map(|(_, it)| op(it)).collect();
+        let is_needed = self.model.needed_by(&known);
+        operations.retain(|(_, it)| !it.is_open() || is_needed(op(it)));
+    }
 }

@@ -1,6 +1,7 @@
 //! Locks: a mutex that anyone may release, a lock that only its owner may release, and a lease with
 //! fencing tokens.
 
+use hashbrown::HashSet;
 use serde_json::Value;
 
 use super::{Effect, Observed, Specification};
@@ -13,11 +14,11 @@ pub(crate) struct Lock {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct LockOp {
-    acquires: bool,
+    pub(crate) acquires: bool,
     /// True if it answered `false`: it was impossible, and changed nothing.
-    is_refused: bool,
+    pub(crate) is_refused: bool,
     /// None if owners do not matter.
-    owner: Option<String>,
+    pub(crate) owner: Option<String>,
 }
 
 impl Specification for Lock {
@@ -72,6 +73,15 @@ impl Specification for Lock {
 
     fn resets(&self, op: &LockOp) -> bool {
         op.acquires && !op.is_refused
+    }
+
+    /// An acquire is needed by a release of the same owner, and a release by an acquire. If both are of unknown outcome,
+    /// the lock may as well stay free, unless somebody has found it held.
+    fn needed_by(&self, known: &[&LockOp]) -> impl Fn(&LockOp) -> bool {
+        let was_found_held = known.iter().any(|op| op.acquires && op.is_refused);
+        let done = known.iter().filter(|op| !op.is_refused);
+        let done: HashSet<_> = done.map(|op| (op.owner.as_deref(), op.acquires)).collect();
+        move |op| was_found_held || done.contains(&(op.owner.as_deref(), !op.acquires))
     }
 
     fn anomaly(&self, op: &LockOp) -> Option<&'static str> {

@@ -148,6 +148,12 @@ pub trait Specification: Send + Sync {
         self.effect(op) == Effect::Overwrites
     }
 
+    /// Tells the operations of unknown outcome that an order of the `known` ones may need. The others are left out of proofs,
+    /// so any legal order must stay legal without them.
+    fn needed_by(&self, _known: &[&Self::Op]) -> impl Fn(&Self::Op) -> bool {
+        |_| true
+    }
+
     /// True if the operation never takes the state back, as adding a positive amount to a counter does not.
     /// If that holds for all operations on an object, the search uses [`Self::is_too_late`].
     fn only_advances(&self, _op: &Self::Op) -> bool {

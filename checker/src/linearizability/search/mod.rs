@@ -55,6 +55,22 @@ pub(crate) fn search<S: StateSpace + ?Sized>(
     operations: &[TimedOp],
     meter: &mut Meter<'_>,
 ) -> Result<Answer, Exhausted> {
+    search_or_suspect(space, operations, meter).map_err(|unfinished| unfinished.cause)
+}
+
+/// A search that has no answer.
+pub(crate) struct Unfinished {
+    pub(crate) cause: Exhausted,
+    /// The operation that it has not got past, if it has gone back from there.
+    pub(crate) suspect: Option<u32>,
+}
+
+/// Like [`search`], but says where a search without an answer was held up.
+pub(crate) fn search_or_suspect<S: StateSpace + ?Sized>(
+    space: &mut S,
+    operations: &[TimedOp],
+    meter: &mut Meter<'_>,
+) -> Result<Answer, Unfinished> {
     search_with(space, operations, Care::Exact, meter)
 }
 
@@ -83,14 +99,17 @@ fn search_with<S: StateSpace + ?Sized>(
     operations: &[TimedOp],
     care: Care,
     meter: &mut Meter<'_>,
-) -> Result<Answer, Exhausted> {
+) -> Result<Answer, Unfinished> {
     let timeline = Timeline::new(operations);
     match timeline.width {
         0..=64 => Search::<S, 1>::new(space, operations, &timeline, care).run(meter),
         65..=128 => Search::<S, 2>::new(space, operations, &timeline, care).run(meter),
         129..=512 => Search::<S, 8>::new(space, operations, &timeline, care).run(meter),
         513..=8192 => Search::<S, 128>::new(space, operations, &timeline, care).run(meter),
-        _ => Err(Exhausted::Concurrency),
+        _ => Err(Unfinished {
+            cause: Exhausted::Concurrency,
+            suspect: None,
+        }),
     }
 }
 
@@ -226,7 +245,19 @@ impl<'a, S: StateSpace + ?Sized, const N: usize> Search<'a, S, N> {
         }
     }
 
-    fn run(mut self, meter: &mut Meter<'_>) -> Result<Answer, Exhausted> {
+    fn run(mut self, meter: &mut Meter<'_>) -> Result<Answer, Unfinished> {
+        self.walk(meter).map_err(|cause| {
+            let has_gone_back = self.now.event < self.furthest;
+            let suspect = has_gone_back.then(|| self.furthest_operation());
+            Unfinished { cause, suspect }
+        })
+    }
+
+    fn furthest_operation(&self) -> u32 {
+        self.timeline.events[self.furthest as usize].operation()
+    }
+
+    fn walk(&mut self, meter: &mut Meter<'_>) -> Result<Answer, Exhausted> {
         while let Some(event) = self.timeline.events.get(self.now.event as usize) {
             meter.step()?;
             if self.now.event.is_multiple_of(COUNT_MEMORY_EVERY) {
@@ -246,8 +277,7 @@ impl<'a, S: StateSpace + ?Sized, const N: usize> Search<'a, S, N> {
                 continue;
             }
             if !self.choose(number, meter)? && !self.backtrack() {
-                let stuck = self.timeline.events[self.furthest as usize].operation();
-                return Ok(Answer::Stuck(stuck));
+                return Ok(Answer::Stuck(self.furthest_operation()));
             }
         }
         Ok(Answer::Linearizable(self.linearization()))

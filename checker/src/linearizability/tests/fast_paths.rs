@@ -6,7 +6,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::random::{Generator, Random, Shape, any};
-use super::specifications::{SetKind, Values, counter, kv, lease, log, queue, set};
+use super::specifications::{SetKind, Values, counter, kv, lease, lock, log, queue, set};
 use super::{compare_searches, is_linearizable, is_proof, meter, tracker};
 use crate::budget::Meter;
 use crate::linearizability::evidence::Evidence;
@@ -15,7 +15,7 @@ use crate::linearizability::shrink::{Core, shrink_and_cut};
 use crate::linearizability::state_space::{NumberedStates, TimedOp};
 use crate::objects::counter::Counter;
 use crate::objects::kv::Kv;
-use crate::objects::lock::Lease;
+use crate::objects::lock::{Lease, Lock};
 use crate::objects::log::Log;
 use crate::objects::queue::{Discipline, Queue};
 use crate::objects::register::NEVER;
@@ -126,6 +126,7 @@ fn compare_fast_path<M: Specification + FastPath<M::Op>>(
             let cut = contradiction.cut.map(|number| timed[number as usize]);
             assert!(is_proof(&mut space, timed, &core, cut), "{contradiction:?}");
         }
+        Err(NoOrder::Invalid(Evidence::Local(_))) => unreachable!("only a search finds it"),
         Err(NoOrder::Invalid(Evidence::Near(near))) => {
             assert!(!expected && !near.is_empty(), "near {near:?}");
             let quickly = |timed: &[TimedOp], ops: &[M::Op], meter: &mut Meter<'_>| {
@@ -190,10 +191,34 @@ fn counters_agree_with_the_reference() {
     compare(&model, &counter(&[1]), NONE);
     compare(&model, &counter(&[2]), NONE);
     compare(&model, &counter(&[0, 1, 2, 5]), 2.0 * SOME);
+    compare(&model, &counter(&[4, 6]), 2.0 * SOME);
     compare(&model, &counter(&[-2, 1, 2]), MANY);
 }
 
 #[test]
 fn leases_agree_with_the_reference() {
     compare(&Lease, &lease(), NONE);
+}
+
+#[test]
+fn locks_agree_with_the_reference() {
+    let seed = seed();
+    for owners in [0, 1, 3] {
+        let model = Lock {
+            is_owned: owners > 0,
+        };
+        let generate = lock(owners);
+        let mut counts = [0, 0];
+        for round in 0..rounds(4_000) {
+            let mut rng = StdRng::seed_from_u64(seed.wrapping_add(round));
+            let shape = Shape::small(&mut rng);
+            let random = any(&model, &mut rng, shape, &generate);
+            let context = format!("round {round}: {:#?}\n{:#?}", random.timed, random.ops);
+            let _shown_if_this_fails = OnPanic(&context);
+
+            let mut space = NumberedStates::new(&model, random.ops.as_slice());
+            counts[usize::from(compare_searches(&mut space, &random.timed))] += 1;
+        }
+        assert!(counts.iter().all(|&count| count > 0), "{counts:?}");
+    }
 }

@@ -8,6 +8,7 @@ mod registers;
 mod specifications;
 
 use crate::budget::{Budget, BudgetTracker, Meter};
+use crate::linearizability::local_proof::LocalProof;
 use crate::linearizability::replay::replay;
 use crate::linearizability::shrink::{Core, shrink_and_cut};
 use crate::linearizability::state_space::{Answer, StateSpace, TimedOp};
@@ -92,6 +93,15 @@ fn compare_searches(space: &mut dyn StateSpace, operations: &[TimedOp]) -> bool 
                 let (core, cut) = shrink_and_cut(space, operations, &[at], &tracker);
                 assert!(is_proof(space, operations, &core, cut), "{core:?}");
             }
+        }
+    }
+
+    for (stuck, _) in (0..).zip(operations).filter(|(_, it)| !it.is_open()) {
+        if let Some(proof) = LocalProof::find(space, operations, stuck, &mut meter(&tracker)) {
+            assert!(!expected, "{proof:?}");
+            let core = proof.shrunk(space, operations, &tracker);
+            let cut = operations[proof.cut as usize];
+            assert!(is_proof(space, operations, &core, Some(cut)), "{core:?}");
         }
     }
     expected

@@ -10,7 +10,7 @@ use super::random::Generator;
 use crate::objects::counter::{Counter, CounterOp};
 use crate::objects::elements::Elements;
 use crate::objects::kv::{Kv, KvOp};
-use crate::objects::lock::{Lease, LeaseOp};
+use crate::objects::lock::{Lease, LeaseOp, Lock, LockOp};
 use crate::objects::log::{Log, LogOp};
 use crate::objects::queue::{Discipline, Queue, QueueOp, Taken};
 use crate::objects::set::{Set, SetOp};
@@ -132,5 +132,23 @@ pub(super) fn lease() -> Generator<Lease> {
         _ => Some(LeaseOp::Acquire(
             latest.unwrap_or(0) + rng.random_range(1..3),
         )),
+    })
+}
+
+/// Without owners, it is a mutex.
+pub(super) fn lock(owners: u32) -> Generator<Lock> {
+    Box::new(move |rng, holder, is_unknown| {
+        let owner = (owners > 0).then(|| rng.random_range(0..owners).to_string());
+        let (acquires, owner, is_refused) = match holder {
+            Some(holder) if rng.random_bool(0.8) => (false, holder.clone(), false),
+            None if rng.random_bool(0.9) => (true, owner, false),
+            _ => (holder.as_ref() == Some(&owner), owner, true),
+        };
+        let op = LockOp {
+            acquires,
+            is_refused,
+            owner,
+        };
+        (!is_refused || !is_unknown).then_some(op)
     })
 }
