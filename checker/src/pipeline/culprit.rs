@@ -29,7 +29,8 @@ const PROOF_OPS_MAX: usize = 20;
 /// Notes the culprit in a report. A proof of linearizability that goes on after it is replaced.
 pub(super) fn find(history: &History, options: &Options, report: &mut Report) {
     let cause = report.details.cause.as_ref().map(|it| it.name.as_str());
-    let spans_keys = !report.anomalies.is_empty() && !options.by_key;
+    let has_anomaly = !report.anomalies.is_empty() || report.details.refutation.is_some();
+    let spans_keys = has_anomaly && !options.by_key;
     let is_costly = history.len() > SEARCHED_ROWS_MAX && (cause == Some(STALE_READ) || spans_keys);
     let is_named = cause == Some(LOST_WRITE) || is_costly;
     if options.explain
