@@ -1,6 +1,7 @@
 //! Finds the anomalies that are not cycles in the graph of dependencies.
 
 pub(super) mod candidates;
+mod chain_writes;
 mod constraints;
 pub(super) mod list_append;
 pub(super) mod lost_update;

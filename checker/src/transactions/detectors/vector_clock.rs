@@ -3,10 +3,13 @@
 //!
 //! A clock counts transactions per *chain*: a sequence in which each transaction depends on all
 //! before it. A chain holds the transactions of a process, and after the end of that process those
-//! of another whose first one depends on the whole chain. So there are about as many chains as
-//! concurrent processes, although each unknown outcome retires a process. Transactions that no
-//! other process can depend on are on no chain. A clock is kept until the last direct successor has
+//! of another whose first one depends on the whole chain. Each unknown outcome retires a process, and its
+//! successor needs a new chain if it begins with a blind write. So a long history can have thousands of chains.
+//!
+//! Transactions that no other process can depend on are on no chain. A clock is kept until the last direct successor has
 //! merged it.
+
+use std::rc::Rc;
 
 use hashbrown::HashMap;
 
@@ -21,30 +24,83 @@ const NONE: u32 = u32::MAX;
 /// A transaction's chain, and its position there.
 pub(crate) type Position = (u32, u32);
 
-/// By chain: how many of its first transactions are included. Missing entries are 0.
-#[derive(Debug, Default)]
-pub(crate) struct Clock(Vec<u32>);
+/// The number of chains in a block.
+const BLOCK: usize = 64;
+
+type Block = Rc<[u32; BLOCK]>;
+
+/// By chain: how many of its first transactions are included. Missing blocks are 0.
+///
+/// Clocks agree on the chains that ended long ago. They share those blocks, so a merge passes over them at once.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Clock(Vec<Option<Block>>);
 
 impl Clock {
+    fn block(&self, number: usize) -> Option<&Block> {
+        self.0.get(number)?.as_ref()
+    }
+
     pub(crate) fn count(&self, chain: u32) -> u32 {
-        self.0.get(chain as usize).copied().unwrap_or(0)
-    }
-
-    fn merge(&mut self, other: &Self) {
-        if self.0.len() < other.0.len() {
-            self.0.resize(other.0.len(), 0);
-        }
-        for (count, other) in self.0.iter_mut().zip(&other.0) {
-            *count = (*count).max(*other);
-        }
-    }
-
-    fn set(&mut self, chain: u32, count: u32) {
         let chain = chain as usize;
-        if self.0.len() <= chain {
-            self.0.resize(chain + 1, 0);
+        self.block(chain / BLOCK)
+            .map_or(0, |block| block[chain % BLOCK])
+    }
+
+    /// The chains of which it includes more than another clock, in ascending order.
+    pub(crate) fn chains_ahead_of<'a>(
+        &'a self,
+        other: &'a Clock,
+    ) -> impl Iterator<Item = u32> + 'a {
+        let is_shared = |number: usize| {
+            self.block(number).map(Rc::as_ptr) == other.block(number).map(Rc::as_ptr)
+        };
+        let blocks = (0..self.0.len()).filter(move |&number| !is_shared(number));
+        let chains =
+            blocks.flat_map(|number| (number * BLOCK) as u32..((number + 1) * BLOCK) as u32);
+        chains.filter(|&chain| self.count(chain) > other.count(chain))
+    }
+
+    pub(crate) fn merge(&mut self, other: &Self) {
+        if self.0.len() < other.0.len() {
+            self.0.resize(other.0.len(), None);
         }
-        self.0[chain] = count;
+        for (own, other) in self.0.iter_mut().zip(&other.0) {
+            match (own, other) {
+                (Some(own), Some(other)) if !Rc::ptr_eq(own, other) => merge_block(own, other),
+                (own @ None, Some(_)) => own.clone_from(other),
+                _ => {}
+            }
+        }
+    }
+
+    pub(super) fn set(&mut self, chain: u32, count: u32) {
+        let chain = chain as usize;
+        if self.0.len() <= chain / BLOCK {
+            self.0.resize(chain / BLOCK + 1, None);
+        }
+        let block = self.0[chain / BLOCK].get_or_insert_with(|| Rc::new([0; BLOCK]));
+        Rc::make_mut(block)[chain % BLOCK] = count;
+    }
+
+    /// Its bytes of memory, with its part of the blocks that it shares.
+    pub(crate) fn memory(&self) -> usize {
+        let share = |block: &Block| size_of::<[u32; BLOCK]>().div_ceil(Rc::strong_count(block));
+        let blocks: usize = self.0.iter().flatten().map(share).sum();
+        size_of::<Clock>() + self.0.capacity() * size_of::<Option<Block>>() + blocks
+    }
+}
+
+/// Keeps one of the two blocks if that has all the greater counts, so that it stays shared.
+fn merge_block(own: &mut Block, other: &Block) {
+    let merged: [u32; BLOCK] = std::array::from_fn(|at| own[at].max(other[at]));
+    let is_own = merged == **own;
+    let is_other = merged == **other;
+
+    // Of two equal blocks, every clock must choose the same.
+    if is_other && (!is_own || Rc::as_ptr(other) < Rc::as_ptr(own)) {
+        own.clone_from(other);
+    } else if !is_own {
+        *Rc::make_mut(own) = merged;
     }
 }
 
@@ -176,9 +232,7 @@ impl<'a> Clocks<'a> {
     /// Bytes of memory held by the clocks.
     pub(crate) fn memory(&self) -> usize {
         let clocks = self.slots.iter().chain(&self.unused);
-        clocks
-            .map(|clock| size_of::<Clock>() + size_of::<u32>() * clock.0.capacity())
-            .sum()
+        clocks.map(Clock::memory).sum()
     }
 
     /// The clock of a visited transaction, with itself, until its last direct successor is left.

@@ -16,10 +16,10 @@
 //! was read. The level holds if and only if these edges and the known dependencies have no cycle.
 
 use hashbrown::{HashMap, HashSet};
-use smallvec::{SmallVec, smallvec};
 
+use super::chain_writes::KeyWrites;
 use super::constraints::Constraint;
-use super::vector_clock::{Clocks, Position};
+use super::vector_clock::Clocks;
 use crate::budget::{BudgetTracker, Exhausted, Meter};
 use crate::transactions::anomaly::{AnomalyKind, Dependency, Evidence, Findings, Step};
 use crate::transactions::graph::components::{COMPONENT_BYTES, Components};
@@ -193,16 +193,15 @@ impl Visibility<'_> {
     /// if the clocks need too much memory.
     fn causal_constraints(&self) -> Result<Option<Vec<Constraint>>, Exhausted> {
         let table = self.table();
-        let keys = table.key_count() * size_of::<Vec<ChainWrites>>();
+        let keys = table.key_count() * size_of::<KeyWrites>();
         let fixed = Clocks::bytes(table.len()) + COMPONENT_BYTES * self.graph.len() + keys;
         let mut memory = Meter::new(self.budget, u64::MAX);
         if memory.hold(fixed).is_err() {
             return Ok(None);
         }
         let mut clocks = Clocks::new(self.history, self.budget)?;
-        // By key: the writes of each chain.
-        let mut writes: Vec<Vec<ChainWrites>> = Vec::new();
-        writes.resize_with(table.key_count(), Vec::new);
+        let mut writes: Vec<KeyWrites> = Vec::new();
+        writes.resize_with(table.key_count(), KeyWrites::default);
         let mut write_bytes = 0;
         // By process and key: the last write that only the process itself can depend on.
         let mut private: HashMap<(u32, u32), u32> = HashMap::new();
@@ -226,26 +225,13 @@ impl Visibility<'_> {
                 let source = self.history.writers.effective_writer(read);
                 let source = source.filter(|_| is_register);
                 let seen_by_source = source.and_then(|it| clocks.clock(it));
-                for ChainWrites { chain, versions } in &writes[key as usize] {
-                    let count = clock.count(*chain);
-                    let seen = seen_by_source.map_or(0, |it| it.count(*chain));
-                    // Most chains ended long ago, and need no search.
-                    if count <= seen {
-                        continue;
-                    }
-                    let visible = versions.partition_point(|(position, _)| *position < count);
-                    let Some(last) = visible.checked_sub(1) else {
-                        continue;
-                    };
-                    let (position, visible) = versions[last];
-                    if position >= seen {
-                        constraints.extend(self.history.constraint(txn, read, visible));
-                    }
-                }
+                writes[key as usize].visit_latest(&clock, seen_by_source, |visible| {
+                    constraints.extend(self.history.constraint(txn, read, visible));
+                });
             }
             if let Some(position) = clocks.leave(txn, clock) {
                 for (key, version) in self.last_writes(txn) {
-                    write_bytes += add_write(&mut writes[key as usize], position, version);
+                    write_bytes += writes[key as usize].add(position, version, clocks.clock(txn));
                 }
             } else {
                 let last_writes = self.last_writes(txn);
@@ -253,25 +239,5 @@ impl Visibility<'_> {
             }
         }
         Ok(Some(constraints))
-    }
-}
-
-/// The writes of a chain to one key: the position of each transaction, and its last version.
-struct ChainWrites {
-    chain: u32,
-    versions: SmallVec<[(u32, u32); 2]>,
-}
-
-/// Adds a write. Returns how many bytes were allocated.
-fn add_write(writes: &mut Vec<ChainWrites>, (chain, position): Position, version: u32) -> usize {
-    let capacity = writes.capacity();
-    if let Some(ChainWrites { versions, .. }) = writes.iter_mut().find(|it| it.chain == chain) {
-        let capacity = versions.capacity();
-        versions.push((position, version));
-        (versions.capacity() - capacity) * size_of::<(u32, u32)>()
-    } else {
-        let versions = smallvec![(position, version)];
-        writes.push(ChainWrites { chain, versions });
-        (writes.capacity() - capacity) * size_of::<ChainWrites>()
     }
 }
