@@ -4,7 +4,7 @@ use hashbrown::HashMap;
 use serde_json::json;
 
 use super::Logs;
-use super::transaction::{Access, LogNumber, Transaction};
+use super::transaction::{Access, LogNumber, Part, Transaction};
 use crate::history::Json;
 use crate::history::entry::Entry;
 use crate::one_pass::Tally;
@@ -38,12 +38,7 @@ impl<'a> Client<'a> {
                     .retain(|&log, _| keys.iter().any(|key| key == logs.names.name(log)));
                 (self.is_subscribed, self.assigned) = (false, entry.invoked);
             }
-            "send" | "poll" | "txn" if entry.is_ok() => {
-                let has_sends = txn.sends().next().is_some();
-                for &access in &txn.accesses {
-                    self.access(tally, logs, access, &txn.entry, has_sends);
-                }
-            }
+            "send" | "poll" | "txn" if entry.is_ok() => self.advance_surely(tally, logs, txn),
             "send" => self.advance_unsure(tally, logs, txn),
             "poll" | "txn" => {
                 self.advance_unsure(tally, logs, txn);
@@ -54,11 +49,31 @@ impl<'a> Client<'a> {
         }
     }
 
+    /// Checks an operation that succeeded.
+    fn advance_surely(&mut self, tally: &mut Tally, logs: &mut Logs<'a>, txn: &'a Transaction<'a>) {
+        let has_sends = txn.sends().next().is_some();
+        for &part in &txn.parts {
+            match part {
+                // Within a run, no record is skipped or repeated.
+                Part::Run(run) if !has_sends => {
+                    let first = run.accesses().next().expect("a run has a record");
+                    self.access(tally, logs, first, &txn.entry, false);
+                    self.polled.insert(run.log, (run.last_offset, &txn.entry));
+                }
+                _ => {
+                    for access in part.accesses() {
+                        self.access(tally, logs, access, &txn.entry, has_sends);
+                    }
+                }
+            }
+        }
+    }
+
     /// Checks an operation that did not succeed. It may have polled from anywhere, and its records
     /// may arrive after those of later operations.
     fn advance_unsure(&self, tally: &mut Tally, logs: &mut Logs<'a>, txn: &'a Transaction<'a>) {
         let mut client = Client::default();
-        for mut access in txn.accesses.iter().copied() {
+        for mut access in txn.accesses() {
             let log = logs.of(&access);
             if access.is_send {
                 let is_own = log

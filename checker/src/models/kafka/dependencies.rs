@@ -67,10 +67,10 @@ fn reads<'a>(
 ) -> Vec<Edge> {
     let mut edges = Vec::new();
     for (reader, txn) in transactions.iter().enumerate() {
-        tally.count_records(txn.accesses.len());
+        tally.count_records(txn.len());
         let senders = txn
             .polls()
-            .filter_map(|poll| logs.of(poll).sender(poll.value));
+            .filter_map(|poll| logs.of(&poll).sender(poll.value));
         let writers = senders
             .filter(Entry::may_have_happened)
             .map(|sender| position(entries, sender));

@@ -155,7 +155,7 @@ fn check_logs(tally: &mut Tally, entries: &[Entry]) {
             logs.enter(tally, send.log)
                 .send(tally, offset, send.value, &txn.entry);
         }
-        tally.count_records(txn.accesses.len());
+        tally.count_records(txn.len());
     }
     for txn in &transactions {
         for poll in txn.polls() {
@@ -164,7 +164,7 @@ fn check_logs(tally: &mut Tally, entries: &[Entry]) {
                     .poll(tally, offset, poll.value, &txn.entry);
             }
         }
-        tally.count_records(txn.accesses.len());
+        tally.count_records(txn.len());
     }
     for txn in transactions
         .iter()
@@ -180,7 +180,7 @@ fn check_logs(tally: &mut Tally, entries: &[Entry]) {
     for txn in &transactions {
         let client = clients.entry(txn.entry.process).or_default();
         client.advance(tally, &mut logs, txn);
-        tally.count_records(txn.accesses.len());
+        tally.count_records(txn.len());
     }
     if transactions.iter().any(Transaction::may_close_a_cycle) {
         dependencies::check(tally, &logs, entries, &transactions);

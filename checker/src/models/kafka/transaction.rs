@@ -3,6 +3,9 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use rayon::iter::Either;
+use smallvec::SmallVec;
+
 use super::STEPS;
 use crate::history::Json;
 use crate::history::entry::Entry;
@@ -44,10 +47,82 @@ pub(super) struct Access<'a> {
     pub(super) value: Json<'a>,
 }
 
+impl<'a> Access<'a> {
+    /// A value without an offset.
+    fn unplaced(is_send: bool, log: LogNumber, value: Json<'a>) -> Self {
+        Access {
+            is_send,
+            log,
+            offset: None,
+            value,
+        }
+    }
+
+    /// A record of a result: `[offset, value]`, or just the value.
+    fn placed(is_send: bool, log: LogNumber, record: Json<'a>) -> Self {
+        match record.as_tuple() {
+            Some([offset, value]) => Access {
+                offset: offset.as_i64(),
+                ..Access::unplaced(is_send, log, value)
+            },
+            None => Access::unplaced(is_send, log, record),
+        }
+    }
+}
+
+/// Polled records of one log with consecutive offsets. Every consumer polls every record, so these are most of a history. They
+/// stay text, which takes no memory of its own.
+#[derive(Clone, Copy)]
+pub(super) struct Run<'a> {
+    pub(super) log: LogNumber,
+    length: u32,
+    pub(super) last_offset: i64,
+    records: Json<'a>,
+}
+
+impl<'a> Run<'a> {
+    /// None if there are no records, or if their offsets are not consecutive.
+    fn of(log: LogNumber, records: Json<'a>) -> Option<Self> {
+        let mut offsets = records.items().map(|record| record.at(0).as_i64());
+        let mut run = Run {
+            log,
+            length: 1,
+            last_offset: offsets.next()??,
+            records,
+        };
+        for offset in offsets {
+            run.last_offset = offset.filter(|&it| Some(it) == run.last_offset.checked_add(1))?;
+            run.length += 1;
+        }
+        Some(run)
+    }
+
+    pub(super) fn accesses(self) -> impl Iterator<Item = Access<'a>> {
+        let records = self.records.items();
+        records.map(move |record| Access::placed(false, self.log, record))
+    }
+}
+
+/// One or more accesses of an operation.
+#[derive(Clone, Copy)]
+pub(super) enum Part<'a> {
+    One(Access<'a>),
+    Run(Run<'a>),
+}
+
+impl<'a> Part<'a> {
+    pub(super) fn accesses(self) -> impl Iterator<Item = Access<'a>> {
+        match self {
+            Part::One(access) => Either::Left(std::iter::once(access)),
+            Part::Run(run) => Either::Right(run.accesses()),
+        }
+    }
+}
+
 /// An operation with its records. If it has an answer, `ended` is its completion.
 pub(super) struct Transaction<'a> {
     pub(super) entry: Entry<'a>,
-    pub(super) accesses: Box<[Access<'a>]>,
+    pub(super) parts: Box<[Part<'a>]>,
 }
 
 impl<'a> Transaction<'a> {
@@ -57,11 +132,16 @@ impl<'a> Transaction<'a> {
         mut entry: Entry<'a>,
     ) -> Self {
         if entry.is_ok() {
-            let accesses = accesses_in(tally.view(entry.answer), true, names).into();
-            return Transaction { entry, accesses };
+            let parts = parts_in(tally.view(entry.answer), true, names);
+            let parts = parts.as_slice().into();
+            return Transaction { entry, parts };
         }
+        let mut accesses_in = |steps, are_results| -> Vec<Access> {
+            let parts = parts_in(steps, are_results, names).into_iter();
+            parts.flat_map(Part::accesses).collect()
+        };
         let argument = tally.view(entry.argument);
-        let mut accesses = accesses_in(argument, false, names);
+        let mut accesses = accesses_in(argument, false);
         accesses.retain(|it| it.is_send);
 
         // The completion may have the results of the steps that were done.
@@ -70,27 +150,43 @@ impl<'a> Transaction<'a> {
             && answer != argument
             && STEPS.accepts_view(answer)
         {
-            accesses = with_results(accesses, accesses_in(answer, true, names));
+            accesses = with_results(accesses, accesses_in(answer, true));
             entry.ended = row as u32;
         }
         Transaction {
             entry,
-            accesses: accesses.into(),
+            parts: accesses.into_iter().map(Part::One).collect(),
         }
     }
 
-    pub(super) fn sends(&self) -> impl Iterator<Item = &Access<'a>> {
-        self.accesses.iter().filter(|it| it.is_send)
+    pub(super) fn accesses(&self) -> impl Iterator<Item = Access<'a>> {
+        self.parts.iter().copied().flat_map(Part::accesses)
     }
 
-    pub(super) fn polls(&self) -> impl Iterator<Item = &Access<'a>> {
-        self.accesses.iter().filter(|it| !it.is_send)
+    /// The number of its records.
+    pub(super) fn len(&self) -> usize {
+        let length = |part: &Part| match part {
+            Part::One(_) => 1,
+            Part::Run(run) => run.length as usize,
+        };
+        self.parts.iter().map(length).sum()
+    }
+
+    pub(super) fn sends(&self) -> impl Iterator<Item = &Access<'a>> {
+        self.parts.iter().filter_map(|part| match part {
+            Part::One(access) if access.is_send => Some(access),
+            _ => None,
+        })
+    }
+
+    pub(super) fn polls(&self) -> impl Iterator<Item = Access<'a>> {
+        self.accesses().filter(|it| !it.is_send)
     }
 
     /// True if it commits a record together with a poll or another record. Every cycle needs such an operation.
     pub(super) fn may_close_a_cycle(&self) -> bool {
         let sends = self.sends().count();
-        let has_polls = self.accesses.len() > sends;
+        let has_polls = self.parts.len() > sends;
         (sends > 0 && has_polls) || (sends > 1 && self.entry.f == "txn")
     }
 }
@@ -113,33 +209,36 @@ fn with_results<'a>(sends: Vec<Access<'a>>, results: Vec<Access<'a>>) -> Vec<Acc
 }
 
 /// The records in a list of steps. In results, a send may have an offset.
-fn accesses_in<'a>(steps: Json<'a>, are_results: bool, names: &mut Names<'a>) -> Vec<Access<'a>> {
-    let access = |is_send, log, record: Json<'a>| {
-        let placed = record.as_tuple().filter(|_| are_results);
-        Access {
-            is_send,
-            log,
-            offset: placed.and_then(|[offset, _]| offset.as_i64()),
-            value: placed.map_or(record, |[_, value]| value),
-        }
+fn parts_in<'a>(
+    steps: Json<'a>,
+    are_results: bool,
+    names: &mut Names<'a>,
+) -> SmallVec<[Part<'a>; 2]> {
+    let access = if are_results {
+        Access::placed
+    } else {
+        Access::unplaced
     };
 
-    let mut accesses = Vec::new();
+    let mut parts = SmallVec::new();
     for step in steps.items() {
-        let mut parts = step.items();
-        let [f, subject, record] = [(); 3].map(|()| parts.next().unwrap_or(Json::NULL));
+        let mut words = step.items();
+        let [f, subject, record] = [(); 3].map(|()| words.next().unwrap_or(Json::NULL));
         if f == "send" {
-            accesses.push(access(true, names.number(subject), record));
+            parts.push(Part::One(access(true, names.number(subject), record)));
         } else if f == "poll" {
-            for (key, records) in subject.fields() {
-                // A log without records does not count as a key.
-                let mut log = None;
-                for record in records.items() {
-                    let log = *log.get_or_insert_with(|| names.number(key));
-                    accesses.push(access(false, log, record));
+            // A log without records does not count as a key.
+            let logs = subject.fields();
+            for (key, records) in logs.filter(|(_, records)| records.items().next().is_some()) {
+                let log = names.number(key);
+                match Run::of(log, records) {
+                    Some(run) => parts.push(Part::Run(run)),
+                    None => {
+                        parts.extend(records.items().map(|it| Part::One(access(false, log, it))))
+                    }
                 }
             }
         }
     }
-    accesses
+    parts
 }
