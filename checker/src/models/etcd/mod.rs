@@ -152,11 +152,18 @@ fn check_revisions(tally: &mut Tally, entries: &[Entry]) {
         "etcd-txn" | "etcd-range" | "etcd-leaseRevoke" => it.may_have_happened(),
         f => f == "etcd-leaseGrant" && it.is_ok(),
     };
-    let requests = entries
-        .iter()
-        .filter(matters)
-        .map(|entry| Request::new(tally, entry));
-    let (known, unknown): (Vec<Request>, Vec<Request>) = requests.partition(|it| it.entry.is_ok());
+
+    // Nearly all are known, and a list that grows would be there twice for a moment.
+    let mut known = Vec::with_capacity(entries.len());
+    let mut unknown = Vec::new();
+    for entry in entries.iter().filter(matters) {
+        let requests = if entry.is_ok() {
+            &mut known
+        } else {
+            &mut unknown
+        };
+        requests.push(Request::new(tally, entry));
+    }
 
     check_real_time(tally, &known, &responses);
     let replay = Replay::new(tally, &known, &unknown, &responses);
