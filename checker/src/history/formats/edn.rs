@@ -16,6 +16,9 @@ use crate::sort::Sort;
 /// The maximum depth of a form, so that it can be written as JSONL and read again.
 pub(super) const DEPTH_MAX: u32 = 126;
 
+/// What an error has found in place of the rest of a form.
+const END: &str = "the end of the file";
+
 pub(crate) fn read(
     input: &mut dyn BufRead,
     limits: Limits,
@@ -127,6 +130,11 @@ impl<'a> Reader<'a> {
         match self.read_pieces(piece_bytes) {
             Ok(()) => self.done = text.len(),
             Err(ReadError::Syntax { .. }) if !is_last && self.parser.at == text.len() => {}
+            Err(ReadError::Syntax { found, .. }) if found == END && self.is_on_last_line() => {
+                let line = self.line_at(self.done);
+                self.ops.history.note_truncated(&format!("line {line}"));
+                self.ops.open_list = None;
+            }
             Err(error) => return Err(error.below(lines_above)),
         }
 
@@ -136,6 +144,11 @@ impl<'a> Reader<'a> {
         }
         self.ops.lines_above = self.line_at(self.done) - 1;
         Ok(self.done)
+    }
+
+    /// True if an op after the first begins on a line that has no end. If it is incomplete, its write was torn.
+    fn is_on_last_line(&self) -> bool {
+        self.ops.records.count > 0 && !self.parser.text[self.done..].contains(&b'\n')
     }
 
     fn read_pieces(&mut self, piece_bytes: usize) -> Result<(), ReadError> {
@@ -275,12 +288,12 @@ impl<'a> Parser<'a> {
     }
 
     fn unclosed(&self, at: usize, expected: &str) -> ReadError {
-        self.error(at, expected, "the end of the file")
+        self.error(at, expected, END)
     }
 
     fn error_here(&self, expected: &str) -> ReadError {
         let found = match self.text.get(self.at) {
-            None => "the end of the file".to_owned(),
+            None => END.to_owned(),
             Some(&byte) => format!("{:?}", char::from(byte)),
         };
         self.error(self.at, expected, &found)
@@ -670,6 +683,23 @@ mod tests {
             .choose(random)
             .unwrap();
         format!("{head}:type :ok, :process {process}, :f :{f}, :value {value}}}{end}")
+    }
+
+    #[test]
+    fn a_torn_last_op_is_left_out() {
+        let op = r#"{:type :invoke, :process 0, :f :write, :value ["a b" {:c 1}]}"#;
+        let read = |text: &str| read(&mut text.as_bytes(), Limits::default(), &Mapping::default());
+        for opening in ["", "["] {
+            for length in 1..op.len() {
+                let torn = format!("{opening}{op}\n{}", &op[..length]);
+                let history = read(&torn).expect(&torn);
+                assert_eq!(history.len(), 1, "{torn}");
+                assert_eq!(history.notes(), ["ignored line 2, which is truncated"]);
+
+                // In the middle of a file, it is a mistake.
+                assert!(read(&format!("{torn}\n")).is_err(), "{torn}");
+            }
+        }
     }
 
     #[test]
