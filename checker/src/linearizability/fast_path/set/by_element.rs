@@ -14,7 +14,7 @@
 //! the whole set has to be searched.
 //!
 //! That search would try the operations of unknown outcome on all elements at every step. So it first gets
-//! only those that the orders of the elements needed, each between its neighbours there.
+//! a [guess](super::guessed): only those that the orders of the elements needed, each between its neighbours there.
 
 use std::time::Duration;
 
@@ -22,14 +22,13 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
 use super::super::{NoOrder, Outcome};
+use super::guessed::{self, Span};
 use super::impossible_read;
 use crate::budget::{BudgetTracker, Meter};
 use crate::linearizability::evidence::Contradiction;
 use crate::linearizability::search;
 use crate::linearizability::shrink::shrink_and_cut;
-use crate::linearizability::state_space::{
-    Answer, NumberedStates, RegisterStates, StateSpace, TimedOp,
-};
+use crate::linearizability::state_space::{Answer, NumberedStates, RegisterStates, TimedOp};
 use crate::objects::register::{Action, NEVER, Operation};
 use crate::objects::set::{Set, SetOp};
 use crate::sort::Sort;
@@ -98,14 +97,23 @@ pub(super) fn decide(
             Ok(placed.into_iter().map(|(.., number)| number).collect())
         }
         Err(_) if operations.iter().any(TimedOp::is_open) => {
-            elements.search_with_timeouts(operations, ops, &orders.timeouts)
+            let mut space = NumberedStates::new(set, ops);
+            let steps = steps_for(operations);
+            guessed::search(
+                &mut space,
+                operations,
+                &orders.timeouts,
+                elements.tracker,
+                steps,
+            )
         }
         Err(undecided) => Err(undecided),
     }
 }
 
-/// The positions of an invocation and a return.
-type Span = (u32, u32);
+fn steps_for(operations: &[TimedOp]) -> u64 {
+    STEPS + STEPS_PER_OPERATION * operations.len() as u64
+}
 
 /// The moment at which an operation takes effect, the number of its element, its place in the order
 /// of that element, and its number. Sorting these gives the order of all operations.
@@ -130,13 +138,6 @@ struct ByElement<'a> {
 }
 
 impl ByElement<'_> {
-    fn meter(&self, operations: &[TimedOp]) -> Meter<'_> {
-        Meter::new(
-            self.tracker,
-            STEPS + STEPS_PER_OPERATION * operations.len() as u64,
-        )
-    }
-
     /// Finds an order for each element by itself. If one has none, its proof is shortened for `proof_time`.
     fn place(&self, spans: &[Span], proof_time: Duration) -> Result<Orders, NoOrder> {
         let mut placed = Vec::with_capacity(spans.len());
@@ -161,7 +162,8 @@ impl ByElement<'_> {
             };
             let register: Vec<Operation> = all.iter().map(operation).collect();
             let (mut space, timed) = RegisterStates::new(&register, ABSENT);
-            let order = match search::search(&mut space, &timed, &mut self.meter(&timed))? {
+            let mut meter = Meter::new(self.tracker, steps_for(&timed));
+            let order = match search::search(&mut space, &timed, &mut meter)? {
                 Answer::Linearizable(order) => order,
                 Answer::Stuck(stuck) => {
                     let tracker = self.tracker.with_timeout(proof_time);
@@ -198,32 +200,6 @@ impl ByElement<'_> {
             moments,
             timeouts,
         })
-    }
-
-    /// Searches the whole set, as if these operations of unknown outcome had succeeded in these times,
-    /// and the others had failed. That only adds constraints, so a failure proves nothing.
-    fn search_with_timeouts(
-        &self,
-        operations: &[TimedOp],
-        ops: &[SetOp],
-        timeouts: &[(u32, Span)],
-    ) -> Outcome {
-        let known = (0..)
-            .zip(operations.iter().copied())
-            .filter(|(_, it)| !it.is_open());
-        let assumed = timeouts.iter().map(|&(number, (invoke, ret))| {
-            let class = operations[number as usize].class;
-            (number, TimedOp { invoke, ret, class })
-        });
-        let mut all: Vec<(u32, TimedOp)> = known.chain(assumed).collect();
-        all.order_by_number(|(_, it)| it.invoke);
-
-        let timed: Vec<TimedOp> = all.iter().map(|&(_, it)| it).collect();
-        let mut space = NumberedStates::new(self.set, ops);
-        match search::search::<dyn StateSpace>(&mut space, &timed, &mut self.meter(&timed))? {
-            Answer::Linearizable(order) => Ok(order.iter().map(|&it| all[it as usize].0).collect()),
-            Answer::Stuck(_) => Err(NoOrder::Undecided),
-        }
     }
 
     /// Pins each read of the whole set to one moment, and finds an order for each element again.

@@ -2,6 +2,7 @@
 
 mod by_element;
 mod grow_only;
+mod guessed;
 
 use serde_json::Value;
 
