@@ -10,7 +10,7 @@ use ordeal_review::findings::known::Known;
 use ordeal_review::findings::{self, Occurrence, State};
 use ordeal_store::record::RunRecord;
 use ordeal_store::verdict::failure::Failure;
-use ordeal_store::verdict::{Gap, GapKind, Property};
+use ordeal_store::verdict::{Gap, GapKind, Property, RECOVERY};
 use ordeal_store::{RunFolder, sweeps};
 use serde::Serialize;
 
@@ -373,9 +373,12 @@ impl StoreView {
     }
 
     /// The findings that are still to be shrunk. A kind of failure without a recipe comes first, and wrong data before crashes.
+    /// A cluster that does not recover comes last, because each repetition waits for it.
     pub(super) fn open<'a>(&self, all: &'a [HuntFinding]) -> Vec<&'a HuntFinding> {
         let is_open = |it: &&HuntFinding| {
-            it.verdict == Verdict::Invalid
+            // An exit proves no bug, but that is how an uncaught exception ends a server.
+            let is_exit_with_error = it.failure.error().is_some();
+            (it.verdict == Verdict::Invalid || is_exit_with_error)
                 && !it.known
                 && !it.is_shrunk
                 && it.symptom_of.is_none()
@@ -388,7 +391,8 @@ impl StoreView {
                 .values()
                 .flatten()
                 .filter(|shrunk| shrunk.0.signature() == it.failure.signature());
-            (alike.count(), it.failure.is_outage())
+            let is_slow = it.failure.property() == RECOVERY;
+            (alike.count(), is_slow, it.failure.is_outage())
         });
         open
     }

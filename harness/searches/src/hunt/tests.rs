@@ -158,6 +158,7 @@ fn known_findings_are_neither_shrunk_nor_fail_a_hunt_and_an_idle_pattern_is_name
     for (runs, open, exit) in [
         (["!full", "!full"], 0, Exit::Valid),
         (["!full", "!torn"], 1, Exit::Invalid),
+        (["!full", "?torn"], 1, Exit::Unknown),
     ] {
         let mut hunted = Hunted::new(&runs);
         let summary = hunted.summary(&["^crashes: full$", "tron"]);
