@@ -89,6 +89,9 @@ fn retime(reports: &mut [ordeal_checker::Report], history: &History, times: &[u6
         }
     }
 
+    if cited.is_empty() {
+        return;
+    }
     for (row, recorded) in history.rows().enumerate() {
         let ops = cited.get_mut(&(history.index(row), recorded.type_ == Type::Invoke));
         for op in ops.into_iter().flatten() {
@@ -99,21 +102,25 @@ fn retime(reports: &mut [ordeal_checker::Report], history: &History, times: &[u6
 
 /// The times at which the ops are drawn, in their order. False if they are only positions.
 fn times(history: &History) -> (Vec<u64>, bool) {
-    let recorded = || history.rows().map(|op| op.time);
-    let (first, count) = (recorded().min().unwrap_or(0), history.len() as u64);
-    let length = recorded().max().unwrap_or(0) - first;
-    if !recorded().is_sorted() || length < count * RESOLUTION_NS {
+    let mut times: Vec<u64> = history.rows().map(|op| op.time).collect();
+    let first = times.first().copied().unwrap_or(0);
+    let length = times.last().map_or(0, |last| last.saturating_sub(first));
+    let count = times.len() as u64;
+    if !times.is_sorted() || length < count * RESOLUTION_NS {
         return ((0..count).map(|row| row * STEP_NS).collect(), false);
     }
 
     // The axis begins at 0. Times that would leave most of it empty, such as dates, count from the first op.
     let origin = if first <= length { 0 } else { first };
     let mut last = 0_u64;
-    let times = recorded().enumerate().map(|(row, time)| {
+    let mut last_index = 0;
+    for (row, time) in times.iter_mut().enumerate() {
         // The page orders ops with the same time by their indexes.
-        let is_moved = row > 0 && history.index(row) < history.index(row - 1);
-        last = (time - origin).max(last.saturating_add(u64::from(is_moved) * RESOLUTION_NS));
-        last
-    });
-    (times.collect(), true)
+        let index = history.index(row);
+        let is_moved = index < last_index;
+        last = (*time - origin).max(last.saturating_add(u64::from(is_moved) * RESOLUTION_NS));
+        *time = last;
+        last_index = index;
+    }
+    (times, true)
 }

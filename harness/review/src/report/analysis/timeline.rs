@@ -161,7 +161,7 @@ impl Timeline {
     fn add_part(&mut self, part: Part) {
         // By process: the row of its invocation.
         let mut open: BTreeMap<Process, usize> = BTreeMap::new();
-        let mut offers = Vec::new();
+        let mut offers = Vec::with_capacity(part.history.len() / 2);
         for (row, op) in part.history.rows().enumerate() {
             self.advance_to(part.time(row));
             if op.type_ == Type::Invoke && op.process != Process::Nemesis {
