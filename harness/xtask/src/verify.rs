@@ -197,11 +197,10 @@ fn nextest(selection: &str, depth: Depth) -> Command {
         }
     }
     if std::env::var_os("NEXTEST_TEST_THREADS").is_none() {
-        // Most tests wait for a cluster, so more of them run at once than there are cores.
+        // Most tests wait for a cluster, so more of them run at once than there are cores. With still more, the clusters
+        // only keep each other from the processors.
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        // The fourth place is for the group `waiting`, which would leave it to busy tests for most of a long run.
-        let per_core = if depth == Depth::All { 3 } else { 4 };
-        let threads = (per_core * cores).min(16);
+        let threads = (3 * cores).min(16);
         command.env("NEXTEST_TEST_THREADS", threads.to_string());
     }
     command
