@@ -231,11 +231,10 @@ fn parts_in<'a>(
             let logs = subject.fields();
             for (key, records) in logs.filter(|(_, records)| records.items().next().is_some()) {
                 let log = names.number(key);
-                match Run::of(log, records) {
-                    Some(run) => parts.push(Part::Run(run)),
-                    None => {
-                        parts.extend(records.items().map(|it| Part::One(access(false, log, it))))
-                    }
+                if let Some(run) = Run::of(log, records) {
+                    parts.push(Part::Run(run));
+                } else {
+                    parts.extend(records.items().map(|it| Part::One(access(false, log, it))));
                 }
             }
         }
