@@ -40,13 +40,14 @@ pub(super) fn suggest(history: &History, options: &Options, mut report: Report) 
     {
         return report;
     }
-    let mut preset = first_values(history);
+    let is_counter = COUNTERS.contains(&model.name());
+    let mut preset = first_values(history, is_counter);
     let is_everywhere = preset.iter().all(|it| !it.1.is_null());
     preset.retain(|it| !it.1.is_null());
     let Some((key, value)) = preset.first() else {
         return report;
     };
-    if COUNTERS.contains(&model.name()) && preset.iter().all(|it| it.1 == 0) {
+    if is_counter && preset.iter().all(|it| it.1 == 0) {
         return report;
     }
     let mut again = options.without_proof();
@@ -130,7 +131,7 @@ impl Key {
 
 /// The value of each key before it was written, according to the first reads: null if it was empty,
 /// or if they disagree. Sorted by key.
-fn first_values(history: &History) -> Vec<(Value, Value)> {
+fn first_values(history: &History, is_counter: bool) -> Vec<(Value, Value)> {
     let value = |id| history.values().value(id);
     let mut keys: HashMap<Value, Key> = HashMap::new();
     let entries = entries(history).unwrap_or_default();
@@ -161,8 +162,13 @@ fn first_values(history: &History) -> Vec<(Value, Value)> {
     }
     let initial = keys.into_iter().filter_map(|(name, key)| {
         let mut early = key.read.into_iter().filter(|([invoked, ended], value)| {
-            key.replaced.is_none_or(|row| *invoked < row)
-                && key.written.get(value).is_none_or(|row| row > ended)
+            // Any addition may be part of a counter's sum.
+            let may_be_written = if is_counter {
+                key.written.values().any(|row| row < ended)
+            } else {
+                key.written.get(value).is_some_and(|row| row < ended)
+            };
+            key.replaced.is_none_or(|row| *invoked < row) && !may_be_written
         });
         let (_, first) = early.next()?;
         let all_agree = early.all(|(_, value)| value == first);

@@ -139,7 +139,9 @@ impl<'a> Reader<'a> {
         }
 
         if let Some(OpenList::At(from)) = self.ops.open_list {
-            let error = self.parser.unclosed(from, "the end of this list of ops");
+            let error = self
+                .parser
+                .unclosed(from, "a bracket to close this list of ops");
             self.ops.open_list = Some(OpenList::Earlier(error.below(lines_above)));
         }
         self.ops.lines_above = self.line_at(self.done) - 1;

@@ -39,7 +39,7 @@ impl History<'_> {
         let wrong = self.answered().filter(is_off);
         let (number, answer) = wrong.min_by_key(|&(number, _)| self.timed(number).ret)?;
         let reason = format!(
-            "the counter began at {}, and every amount is a multiple of {divisor}, so it was never {answer}",
+            "the counter began at {}, and every amount until then was a multiple of {divisor}, so it cannot have been {answer}",
             self.initial
         );
         Some(Contradiction::new(vec![number], reason))
