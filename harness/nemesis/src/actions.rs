@@ -158,10 +158,14 @@ impl Nemesis {
                 from,
                 *share,
             )),
-            Action::Shape { to, netem } => HostFault::Network(
+            Action::Shape {
+                to,
+                netem,
+                prefers_engine,
+            } => HostFault::Network(
                 self.network()
                     .await?
-                    .shaping(self.agent(host), id, to, netem)
+                    .shaping(self.agent(host), id, to, netem, *prefers_engine)
                     .await?,
             ),
             Action::Kill => HostFault::Kill(daemon()?),

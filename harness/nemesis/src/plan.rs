@@ -90,6 +90,8 @@ pub(crate) enum Action {
     Shape {
         to: Vec<IpAddr>,
         netem: String,
+        /// The packet engine takes netem's place wherever it can run.
+        prefers_engine: bool,
     },
     Kill,
     /// Shuts the daemon down cleanly.

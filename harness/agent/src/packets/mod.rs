@@ -4,6 +4,7 @@
 //! damaged or twice. If it ends, the kernel lets all packets pass. If the queue overflows, the kernel
 //! drops packets and counts them. The agent reports both as failures of the harness.
 
+mod link;
 mod shape;
 
 use std::collections::BTreeMap;
@@ -14,6 +15,7 @@ use std::os::fd::{AsRawFd, RawFd};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use link::Link;
 use nfq::{Message, Queue, Verdict};
 use shape::Shape;
 use socket2::{Domain, Protocol, Socket, Type};
@@ -26,12 +28,13 @@ const BUFFER_BYTES: i32 = 32 << 20;
 const MARK: u32 = 0x7a11;
 
 pub(crate) fn run(number: &str, netem: &[&str]) -> Result<()> {
-    let mut shape = Shape::parse(netem).with_context(|| format!("invalid options {netem:?}"))?;
+    let shape = Shape::parse(netem).with_context(|| format!("invalid options {netem:?}"))?;
     let copier = Copier::open()?;
     let (mut queue, socket) = open(number.parse()?).context("cannot open the netfilter queue")?;
     println!("ready");
     // Packets that are due at the same time keep their order.
     let mut waiting: BTreeMap<(Instant, u32), Message> = BTreeMap::new();
+    let mut link = shape.bytes_per_second.map(Link::new);
     loop {
         match queue.recv() {
             Ok(mut packet) => {
@@ -41,18 +44,29 @@ pub(crate) fn run(number: &str, netem: &[&str]) -> Result<()> {
                 if shape.corrupts() {
                     corrupt(packet.get_payload_mut());
                 }
-                let due = shape.due(Instant::now(), packet.get_payload().len());
-                waiting.insert((due, packet.get_packet_id()), packet);
+                match &mut link {
+                    Some(link) => link.add(Instant::now(), packet, Message::get_payload),
+                    None => {
+                        _ = waiting.insert(
+                            (shape.delayed(Instant::now()), packet.get_packet_id()),
+                            packet,
+                        )
+                    }
+                }
             }
             Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                let next = waiting
-                    .keys()
-                    .next()
-                    .map(|(due, _)| due.saturating_duration_since(Instant::now()));
+                let release = waiting.keys().next().map(|(due, _)| *due);
+                let turn = link.as_ref().and_then(Link::next_turn);
+                let next = release.into_iter().chain(turn).min();
+                let next = next.map(|due| due.saturating_duration_since(Instant::now()));
                 ordeal_sys::wait_readable(socket, next.unwrap_or(Duration::from_secs(60)));
             }
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
             Err(error) => return Err(error).context("cannot receive a packet"),
+        }
+
+        while let Some((sent, packet)) = link.as_mut().and_then(|link| link.send(Instant::now())) {
+            waiting.insert((shape.delayed(sent), packet.get_packet_id()), packet);
         }
         while let Some(first) = waiting
             .first_entry()
@@ -77,12 +91,21 @@ fn open(number: u16) -> Result<(Queue, RawFd)> {
     Ok((queue, socket))
 }
 
+fn is_ipv4(packet: &[u8]) -> bool {
+    packet.first().is_some_and(|first| first >> 4 == 4)
+}
+
+/// That of its IP header.
+fn header_length(packet: &[u8]) -> usize {
+    match packet.first() {
+        Some(first) if is_ipv4(packet) => usize::from(first & 15) * 4,
+        _ => 40,
+    }
+}
+
 /// Flips a bit after the IP header. A damaged header could send the packet to another host.
 fn corrupt(packet: &mut [u8]) {
-    let header = match packet.first() {
-        Some(first) if first >> 4 == 4 => usize::from(first & 15) * 4,
-        _ => 40,
-    };
+    let header = header_length(packet);
     if header < packet.len() {
         packet[rand::random_range(header..packet.len())] ^= 1 << rand::random_range(0..8);
     }

@@ -13,10 +13,8 @@ pub(crate) struct Shape {
     duplicate: f64,
     /// The share of packets with a wrong bit.
     corrupt: f64,
-    /// Bytes per second. 0: no limit.
-    rate: f64,
-    /// When the last packet will have been sent, if there is a limit.
-    busy_until: Option<Instant>,
+    /// The bandwidth, if it is limited.
+    pub(crate) bytes_per_second: Option<f64>,
 }
 
 impl Shape {
@@ -38,7 +36,7 @@ impl Shape {
                 "corrupt" => shape.corrupt = share(words.next()?)?,
                 "rate" => {
                     let kbit: f64 = words.next()?.strip_suffix("kbit")?.parse().ok()?;
-                    shape.rate = kbit * 1000.0 / 8.0;
+                    shape.bytes_per_second = Some(kbit * 1000.0 / 8.0);
                 }
                 _ => return None,
             }
@@ -54,14 +52,8 @@ impl Shape {
         rand::random::<f64>() < self.corrupt
     }
 
-    /// The time at which to release a packet.
-    pub(crate) fn due(&mut self, now: Instant, bytes: usize) -> Instant {
-        let mut due = now;
-        if self.rate > 0.0 {
-            let start = self.busy_until.map_or(now, |until| until.max(now));
-            due = start + Duration::from_secs_f64(bytes as f64 / self.rate);
-            self.busy_until = Some(due);
-        }
+    /// The time at which to release a packet that has passed the link at `due`.
+    pub(crate) fn delayed(&self, due: Instant) -> Instant {
         if self.delay.is_zero() || rand::random::<f64>() < self.reorder {
             return due;
         }
@@ -99,25 +91,20 @@ mod tests {
             (shape.jitter, shape.reorder),
             (Duration::from_millis(20), 0.05)
         );
-        assert_eq!(parse("rate 512kbit").unwrap().rate as u64, 64_000);
+        assert_eq!(
+            parse("rate 512kbit").unwrap().bytes_per_second,
+            Some(64_000.0)
+        );
         assert!(parse("delay soon").is_none() && parse("drop 5%").is_none());
     }
 
     #[test]
     fn a_delay_stays_within_its_jitter() {
-        let mut shape = parse("delay 100000us 20000us").unwrap();
+        let shape = parse("delay 100000us 20000us").unwrap();
         let now = Instant::now();
         for _ in 0..1_000 {
-            let delay = shape.due(now, 100) - now;
+            let delay = shape.delayed(now) - now;
             assert!((80..=120).contains(&delay.as_millis()), "{delay:?}");
         }
-    }
-
-    #[test]
-    fn packets_queue_up_behind_a_rate_limit() {
-        let mut shape = parse("rate 8kbit").unwrap();
-        let now = Instant::now();
-        let due = [500, 500, 1000].map(|bytes| (shape.due(now, bytes) - now).as_millis());
-        assert_eq!(due, [500, 1000, 2000]);
     }
 }

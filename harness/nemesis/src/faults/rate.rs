@@ -5,9 +5,12 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{FaultKind, NemesisError, Plan, Properties, Target, View, draw, netem};
+use crate::{Action, FaultKind, NemesisError, Plan, Properties, Target, View, draw, netem};
 
 pub(super) const PROPERTIES: Properties = netem::PROPERTIES;
+
+/// The packet engine lets connections take turns, where netem has one queue. But it cannot keep up with a faster link.
+const ENGINE_KBIT_MAX: u32 = 50_000;
 
 /// Limits the bandwidth from a node to the other nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -18,7 +21,7 @@ pub struct Rate {
     on: Target,
     /// The bandwidth in kilobits per second.
     #[schemars(range(min = 1))]
-    kbit: Jittered<u32>,
+    pub kbit: Jittered<u32>,
 }
 
 impl FaultKind for Rate {
@@ -33,6 +36,12 @@ impl FaultKind for Rate {
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
         let netem = format!("rate {}kbit", (*self.kbit).max(1));
         let effect = format!("limited to {} kbit/s", self.kbit);
-        netem::plan(&mut self.on, &netem, &effect, view, rng)
+        Plan::on_each(self.on.resolve(view, rng)?, &effect, |name| {
+            Ok(Action::Shape {
+                to: view.addresses_of_others(name)?,
+                netem: netem.clone(),
+                prefers_engine: *self.kbit <= ENGINE_KBIT_MAX,
+            })
+        })
     }
 }

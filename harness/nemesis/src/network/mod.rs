@@ -194,21 +194,24 @@ impl Network {
         id: u64,
         to: &[IpAddr],
         netem: &str,
+        prefers_engine: bool,
     ) -> Result<NetworkChange, NemesisError> {
-        let (arguments, devices) = (
-            netem.to_owned(),
-            agent
-                .session
-                .ask(ShapingDevices { to: to.to_vec() })
-                .await?,
-        );
-        if devices.is_empty() {
-            agent.check_support(Ability::QueuePackets).await?;
-            return Ok(NetworkChange::Queue {
-                arguments,
-                chains: self.rules(agent, id, to, Verdict::Queue),
-            });
+        let arguments = netem.to_owned();
+        let devices = agent
+            .session
+            .ask(ShapingDevices { to: to.to_vec() })
+            .await?;
+        if devices.is_empty() || prefers_engine {
+            match agent.check_support(Ability::QueuePackets).await {
+                Ok(()) => {
+                    let chains = self.rules(agent, id, to, Verdict::Queue);
+                    return Ok(NetworkChange::Queue { arguments, chains });
+                }
+                Err(NemesisError::Unsupported { .. }) if !devices.is_empty() => {}
+                Err(error) => return Err(error),
+            }
         }
+
         Ok(NetworkChange::Netem {
             arguments,
             devices,
@@ -225,7 +228,7 @@ impl Network {
             .into_iter()
             .filter(|(other, _)| other != host);
         let to: Vec<IpAddr> = others.flat_map(|(_, all)| all).collect();
-        self.shaping(agent, 0, &to, "").await.map(drop)
+        self.shaping(agent, 0, &to, "", false).await.map(drop)
     }
 
     fn rules(&self, agent: Agent<'_>, id: u64, others: &[IpAddr], verdict: Verdict) -> Chains {

@@ -27,6 +27,7 @@ pub(crate) fn plan(
         Ok(Action::Shape {
             to: view.addresses_of_others(name)?,
             netem: netem.to_owned(),
+            prefers_engine: false,
         })
     })
 }
