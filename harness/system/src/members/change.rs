@@ -14,6 +14,9 @@ use crate::template::variables::MEMBER;
 /// Timeout of a request that changes the members.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// A request that cannot succeed is not worth waiting for.
+const BLIND_TIMEOUT: Duration = Duration::from_millis(1500);
+
 /// A system that adds only when healthy is also asked through its other voters after this time.
 const LEADER_ALONE: Duration = Duration::from_secs(8);
 
@@ -244,10 +247,19 @@ impl Members {
         let leader = self.coordinator(self.observe().await, target);
         let leader = leader.ok_or("there is no leader")?;
         let target = self.system.node(target).map(|node| self.counted(node));
-        Ok(match self.ask(&request, leader, target, None).await {
-            Ok(()) => format!("{} accepted", leader.name),
-            Err(Refusal::Temporary(why) | Refusal::Final(why)) => why,
-        })
+        let timeouts = Timeouts {
+            http: BLIND_TIMEOUT,
+            command: BLIND_TIMEOUT,
+        };
+        Ok(
+            match self
+                .ask_within(timeouts, &request, leader, target, None)
+                .await
+            {
+                Ok(()) => format!("{} accepted", leader.name),
+                Err(Refusal::Temporary(why) | Refusal::Final(why)) => why,
+            },
+        )
     }
 
     /// Tells the cluster the new address of a member that has moved.
@@ -360,13 +372,25 @@ impl Members {
         target: Option<Node>,
         other: Option<Node>,
     ) -> Result<(), Refusal> {
-        let view = self.answer(leader).await.map_err(Refusal::Temporary)?;
-        let (target, other) = (Value::from(Serde(target)), Value::from(Serde(other)));
-        let context = minijinja::context! { target, other, bearer_token => self.token(), ..view };
         let timeouts = Timeouts {
             http: CHANGE_TIMEOUT,
             command: self.definition.within.0,
         };
+        self.ask_within(timeouts, request, leader, target, other)
+            .await
+    }
+
+    async fn ask_within(
+        &self,
+        timeouts: Timeouts,
+        request: &CompiledQuery,
+        leader: &Node,
+        target: Option<Node>,
+        other: Option<Node>,
+    ) -> Result<(), Refusal> {
+        let view = self.answer(leader).await.map_err(Refusal::Temporary)?;
+        let (target, other) = (Value::from(Serde(target)), Value::from(Serde(other)));
+        let context = minijinja::context! { target, other, bearer_token => self.token(), ..view };
         let control = &self.probes.control;
         let sent = request.send(&self.system, control, leader, &context, timeouts);
         let response = sent.await.map_err(|why| Refusal::Temporary(why.into()))?;
