@@ -98,6 +98,13 @@ state:
       print(json.dumps([" ".join(positions) or "no stream on {{ node.name }}", sizes]))
   answer: json
 
+# The group that manages JetStream. A single server has none.
+raft:
+  when: "nodes | length > 1 and version and (version | split('.'))[1] | int >= 11"
+  http: {address: "http://{{ node.address }}:{{ monitor_port }}", path: /raftz}
+  groups: "[json['$SYS']._meta_]"
+  answers: {id: item.id, term: item.term, leader: item.id if item.state == 'LEADER' else none}
+
 members:                        # of the group that manages JetStream
   starts: when-added
   view:

@@ -1,4 +1,6 @@
 # No playbook shows 6888, a forgotten stream in 2.10.20. It needs kills, and its report names no moment for them.
+# None shows 7850 reliably, in which a restarted server of 2.12.4 elects itself. The entry that has added a peer must be in its
+# log, but a snapshot follows each such entry at once. It must also hear nobody until it has campaigned, and only does so with a route.
 name: nats-record
 runs:
   - playbook: ../record/nats-flipped-bits.yaml

@@ -97,6 +97,17 @@ fn compile_merged(
             definition.groups = None;
         }
     }
+    if let Some(when) = definition.raft.as_ref().and_then(|it| it.when.as_ref()) {
+        let at = root.join("raft").join("when");
+        let condition = at.check(strict.expression(&when.0, &["nodes"]))?;
+        let nodes = Value::from(minijinja::value::Serde(&nodes));
+        if !at
+            .check(condition.eval(&minijinja::context! { nodes }))?
+            .is_true()
+        {
+            definition.raft = None;
+        }
+    }
     for (index, folder) in definition.data.iter_mut().enumerate() {
         let at = root.join("data").join(index);
         let template = at.check(strict.text(folder, &[]))?;

@@ -293,6 +293,9 @@ pub struct HealthDefinition {
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RaftDefinition {
+    /// An expression over the parameters and `nodes`. The section is ignored if it is false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub when: Option<Condition>,
     pub http: Option<Request>,
     /// A command on the node, instead of `http`. It cannot show that two answers came from one process, so the rules
     /// about a running node are not checked.
