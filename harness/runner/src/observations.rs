@@ -9,6 +9,7 @@ use ordeal_system::Layout;
 
 use super::checks::{crashes, recovery, resumption, stalls};
 use super::faults::effects;
+use super::monitors::advances::Advances;
 use super::monitors::contact::Contacts;
 use super::plan::Plan;
 use super::tally::Counts;
@@ -28,10 +29,12 @@ pub(super) struct Observations {
     /// The nodes that the system does not count as members at the end.
     pub(super) departed: Vec<String>,
     pub(super) gauges: GaugeSeries,
+    pub(super) advances: Advances,
     /// The groups from each time on.
     pub(super) layouts: Vec<(u64, Layout)>,
     pub(super) contacts: Contacts,
     pub(super) stalls: Vec<Stall>,
+    pub(super) setbacks: Vec<stalls::Setback>,
     pub(super) crashes: crashes::Evidence,
     /// None if the run ended early.
     pub(super) recovery: Option<recovery::Observed>,
@@ -92,6 +95,7 @@ impl Observations {
         };
         let promise = plan.loaded.playbook.expect.available.as_ref();
         self.stalls = stalls::find(&facts, promise);
+        self.setbacks = stalls::setbacks::find(&facts, &self.advances);
         let blind = stalls::blind_periods(&self.contacts, &self.faults);
         self.gaps.extend(super::gaps::of_contact(&blind, promise));
     }
@@ -130,6 +134,10 @@ impl Observations {
             troubled,
             logs,
         ));
+        // A cluster that does not recover has a better account of the same trouble.
+        if troubled.is_none() {
+            stalls::setbacks::add_to(&mut properties, &self.setbacks, logs);
+        }
         properties.extend(recovery);
         properties
     }

@@ -547,6 +547,7 @@ impl Load {
         seen.contacts = self.contact.finish().await?;
         let polled = self.gauges.finish().await?;
         (seen.gauges, seen.layouts) = (polled.gauges, polled.layouts);
+        seen.advances = polled.advances;
         seen.gaps.extend(polled.gap);
         Ok((clients, self.commands))
     }

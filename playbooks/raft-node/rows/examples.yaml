@@ -26,6 +26,7 @@ playbooks:
   - ../raft/log-divergence.yaml
   - ../raft/majority-loss.yaml
   - ../raft/minority-loss.yaml
+  - ../raft/narrow-links.yaml
   - ../raft/optimisations.yaml
   - ../raft/power-loss.yaml
   - ../raft/read-modes.yaml

@@ -16,6 +16,7 @@ use ordeal_store::record::{Groups, NodeStatus};
 use ordeal_store::verdict::{Gap, GaugeSeries, GaugeSummary};
 use ordeal_system::{Group, GroupView, Layout, Node, Probes};
 
+use super::advances::Advances;
 use super::lifecycle::{Monitor, stopped};
 use crate::recorder::Recorder;
 use crate::tally::Tally;
@@ -28,6 +29,7 @@ const RECORD_INTERVAL_NS: u64 = 1_000_000_000;
 #[derive(Default)]
 pub(crate) struct Polled {
     pub(crate) gauges: GaugeSeries,
+    pub(crate) advances: Advances,
     /// The groups from each time on. The last are repeated with the time at which the polling ended.
     pub(crate) layouts: Vec<(u64, Layout)>,
     /// Set if the polling has ended early.
@@ -179,7 +181,10 @@ impl Poller {
     }
 
     fn summarize(&self, status: &NodeStatus) {
-        let series = &mut self.polled.lock().expect("no holder panics").gauges;
+        let mut polled = self.polled.lock().expect("no holder panics");
+        polled.advances.note(status);
+
+        let series = &mut polled.gauges;
         for (name, &number) in &status.gauges {
             let nodes = series.entry(name.clone()).or_default();
             let summary = nodes.entry(status.node.clone()).or_insert(GaugeSummary {

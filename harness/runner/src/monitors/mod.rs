@@ -1,5 +1,6 @@
 //! Background tasks that record the state of the cluster during a run. They judge nothing.
 
+pub(crate) mod advances;
 pub(crate) mod contact;
 pub(super) mod flight_recorder;
 pub(super) mod gauges;

@@ -6,12 +6,14 @@
 //! Time in which Ordeal could not reach the hosts, or it or the nodes waited for a processor, does not count.
 //!
 //! The timeline of service has the times without writes, and the [`model`] says who could serve when. [`search`] finds what
-//! both have in common, [`rules`] says how long that may last, and [`verdict`] what follows.
+//! both have in common, [`rules`] says how long that may last, and [`verdict`] what follows. A cluster that does take writes can
+//! still have [`setbacks`].
 
 mod doubts;
 mod model;
 mod rules;
 mod search;
+pub(crate) mod setbacks;
 #[cfg(test)]
 pub(super) mod tests;
 mod verdict;
@@ -33,6 +35,7 @@ use crate::tally::{Counts, KeyGroups, Timeline};
 use model::{ClusterModel, overlap};
 use rules::{Condition, Rule};
 use search::Quorum;
+pub(crate) use setbacks::Setback;
 pub use verdict::Logs;
 pub(crate) use verdict::properties;
 

@@ -220,16 +220,21 @@ fn evidence(stall: &Stall, summary: String, logs: Logs<'_>) -> NodeEvidence {
         ));
     }
 
-    let quoted = stall.nodes.iter().take(NODES_QUOTED).flat_map(|node| {
+    NodeEvidence {
+        nodes: stall.nodes.clone(),
+        sentences,
+        log: quote(&stall.nodes, stall.from_ns, logs),
+    }
+}
+
+/// A few lines that the first of some nodes have logged from a time on.
+pub(super) fn quote(nodes: &[String], from_ns: u64, logs: Logs<'_>) -> Vec<String> {
+    let quoted = nodes.iter().take(NODES_QUOTED).flat_map(|node| {
         // Errors say more than the routine lines that come before them.
-        let lines = logs(node, stall.from_ns).into_iter().take(LINES_SEARCHED);
+        let lines = logs(node, from_ns).into_iter().take(LINES_SEARCHED);
         let (errors, others): (Vec<_>, Vec<_>) = lines.partition(|it| ServerError::is_in(it));
         let lines = errors.into_iter().chain(others).take(LINES_QUOTED);
         lines.map(move |line| format!("{node}: {line:.300}"))
     });
-    NodeEvidence {
-        nodes: stall.nodes.clone(),
-        sentences,
-        log: quoted.collect(),
-    }
+    quoted.collect()
 }
