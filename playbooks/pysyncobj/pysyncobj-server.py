@@ -10,6 +10,7 @@ import os
 import socket
 import sys
 import threading
+import traceback
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from queue import SimpleQueue
 from typing import Any
@@ -92,8 +93,13 @@ store = Store()
 state = store.state()
 digest_requests: SimpleQueue[SimpleQueue[str]] = SimpleQueue()
 threading.Thread(target=Server((address, int(port)), Handler).serve_forever, daemon=True).start()
-while True:
-    store.doTick(0.01)
-    state = store.state()
-    if not digest_requests.empty():
-        digest_requests.get().put(store.digest())
+try:
+    while True:
+        store.doTick(0.01)
+        state = store.state()
+        if not digest_requests.empty():
+            digest_requests.get().put(store.digest())
+except Exception:
+    # An exception of the library is a crash. A plain exit could be by design, and would leave the verdict unknown.
+    traceback.print_exc()
+    os.abort()

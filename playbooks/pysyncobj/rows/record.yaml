@@ -19,3 +19,13 @@ runs:
   - playbook: ../record/pysyncobj-elections.yaml
     set: {system.version: "0.3.17"}
     labels: {bug: "166", system: PySyncObj, version: "0.3.17"}
+
+  - playbook: ../record/pysyncobj-large-write.yaml
+    set: {system.version: "0.3.15"}
+    labels: {bug: "199", system: PySyncObj, version: "0.3.15",
+             report: "https://github.com/bakwc/PySyncObj/issues/199"}
+    verdict: invalid
+    symptom: "IndexError"
+  - playbook: ../record/pysyncobj-large-write.yaml
+    set: {system.version: "0.3.17"}
+    labels: {bug: "199", system: PySyncObj, version: "0.3.17"}
