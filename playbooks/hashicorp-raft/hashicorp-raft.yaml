@@ -82,7 +82,7 @@ chores:
 
 # Known failures of 1.7.3: a leader refuses all writes with "leadership transfer in progress", as in
 # https://github.com/hashicorp/raft/issues/696, and a member keeps installing snapshots, as in https://github.com/hashicorp/raft/issues/697
-# A known failure of 1.1.2: after a pause, a term goes back, as in https://github.com/hashicorp/raft/issues/695
+# A known failure of 1.1.2 and 1.7.3: after a pause, a term goes back, as in https://github.com/hashicorp/raft/issues/695
 promises:
   available_within: 30s
   with: {snapshot_entries: 100}

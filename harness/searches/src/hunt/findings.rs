@@ -10,7 +10,7 @@ use ordeal_review::findings::known::Known;
 use ordeal_review::findings::{self, Occurrence, State};
 use ordeal_store::record::RunRecord;
 use ordeal_store::verdict::failure::Failure;
-use ordeal_store::verdict::{Gap, GapKind, Property, RECOVERY};
+use ordeal_store::verdict::{Gap, GapKind, PROGRESS, Property, RECOVERY};
 use ordeal_store::{RunFolder, sweeps};
 use serde::Serialize;
 
@@ -373,12 +373,13 @@ impl StoreView {
     }
 
     /// The findings that are still to be shrunk. A kind of failure without a recipe comes first, and wrong data before crashes.
-    /// A cluster that does not recover comes last, because each repetition waits for it.
+    /// A cluster that does not recover or get on comes last, because each repetition waits for it.
     pub(super) fn open<'a>(&self, all: &'a [HuntFinding]) -> Vec<&'a HuntFinding> {
         let is_open = |it: &&HuntFinding| {
             // An exit proves no bug, but that is how an uncaught exception ends a server.
             let is_exit_with_error = it.failure.error().is_some();
-            (it.verdict == Verdict::Invalid || is_exit_with_error)
+            let lacks_progress = it.failure.property() == PROGRESS;
+            (it.verdict == Verdict::Invalid || is_exit_with_error || lacks_progress)
                 && !it.known
                 && !it.is_shrunk
                 && it.symptom_of.is_none()
@@ -391,7 +392,7 @@ impl StoreView {
                 .values()
                 .flatten()
                 .filter(|shrunk| shrunk.0.signature() == it.failure.signature());
-            let is_slow = it.failure.property() == RECOVERY;
+            let is_slow = [RECOVERY, PROGRESS].contains(&it.failure.property());
             (alike.count(), is_slow, it.failure.is_outage())
         });
         open

@@ -12,6 +12,7 @@ use rand::Rng;
 use super::acts::{Act, Sequel};
 use super::templates::{Role, Template};
 use super::{Grammar, Guide, node_names};
+use crate::promises::Draft;
 
 const NAME: &str = "hunt-basics";
 
@@ -23,58 +24,72 @@ const FAULTS_PER_RUN: usize = 3;
 /// Most flipped bits are harmless, so each kind of damage gets this many runs, with this many turns.
 const DAMAGE: (usize, u32) = (2, 4);
 
-/// The acts in the run of a [`Combination`]. Each has other lengths and nodes.
-const ACTS_PER_RUN: usize = 3;
-
 /// This many runs come before the early combinations: one without faults, and one with the harshest.
 const EARLY: usize = 2;
 
-/// A run of acts in which something makes an absence worse.
+/// A run of acts that each combine several faults.
 struct Combination {
-    acts: [Act; ACTS_PER_RUN],
+    /// Most of them are races, and so come several times, with other lengths and nodes.
+    acts: &'static [Act],
     /// The kind of the absence.
     absence: &'static str,
-    /// The system must also support a fault with this role.
-    needs: Role,
+    /// The system must also support faults with these roles.
+    needs: &'static [Role],
     /// It comes before most single faults, because few other runs have it.
     is_early: bool,
 }
 
-static COMBINATIONS: [Combination; 4] = [
+static COMBINATIONS: [Combination; 5] = [
     Combination {
-        acts: [Act::Meddling; ACTS_PER_RUN],
+        acts: &[Act::Meddling; 5],
         absence: "partition",
-        needs: Role::Blind,
+        needs: &[Role::Blind],
         is_early: true,
     },
     Combination {
-        acts: [Act::Interrupted; ACTS_PER_RUN],
+        acts: &[Act::Interrupted; 5],
         absence: "partition",
-        needs: Role::Burst,
+        needs: &[Role::Burst],
         is_early: true,
     },
     Combination {
-        acts: [Act::LateAnswers; ACTS_PER_RUN],
+        acts: &[Act::Overtaken; 5],
         absence: "pause",
-        needs: Role::Late,
+        needs: &[Role::Crash],
         is_early: false,
     },
     Combination {
-        acts: [
+        acts: &[Act::LateAnswers; 3],
+        absence: "pause",
+        needs: &[Role::Late],
+        is_early: false,
+    },
+    Combination {
+        acts: &[
             Act::Aftermath(Sequel::ReturnsAlone),
             Act::Aftermath(Sequel::LeaderGoes),
             Act::Aftermath(Sequel::VictimLeads),
         ],
         absence: "partition",
-        needs: Role::Crash,
+        needs: &[Role::Crash],
         is_early: false,
     },
 ];
+
+/// Each variant of the settings has this run, because they decide how large a value may be, and how often a snapshot is taken.
+static SIZE: Combination = Combination {
+    acts: &[Act::LargeWrites, Act::SlowReturn],
+    absence: "partition",
+    needs: &[Role::Narrow, Role::Bulk, Role::Crash],
+    is_early: false,
+};
 
 enum Basic<'a> {
     /// Some faults, one after the other, on the leader and on a follower. The first run has none.
     Faults(usize),
     Combined(&'static Combination),
+    /// Has one of the variants.
+    Size(&'a Draft),
     Growth(&'a Plan),
     SingleNode,
     Damage(&'a Template),
@@ -101,18 +116,20 @@ impl Grammar {
         let mut all: Vec<Basic> = (0..self.single_faults()).map(Basic::Faults).collect();
 
         let usable = &self.sizes[&self.usual_size()];
+        let is_supported = |role: &Role| usable.iter().any(|template| template.role == *role);
         let is_possible = |combination: &&Combination| {
             self.usual_size() > 2
                 && self.absence_of(combination).is_some()
-                && usable.iter().any(|it| it.role == combination.needs)
+                && combination.needs.iter().all(is_supported)
         };
-        for combination in COMBINATIONS.iter().filter(is_possible) {
-            let position = if combination.is_early {
-                all.len().min(EARLY)
-            } else {
-                all.len()
-            };
-            all.insert(position, Basic::Combined(combination));
+        let possible = COMBINATIONS.iter().filter(is_possible);
+        let (early, late): (Vec<_>, Vec<_>) =
+            possible.partition(|combination| combination.is_early);
+        let position = all.len().min(EARLY);
+        all.splice(position..position, early.into_iter().map(Basic::Combined));
+        all.extend(late.into_iter().map(Basic::Combined));
+        if is_possible(&&SIZE) {
+            all.extend(self.variants.iter().map(Basic::Size));
         }
 
         all.extend(self.growth.iter().map(Basic::Growth));
@@ -141,7 +158,12 @@ impl Grammar {
     ) -> Result<Plan> {
         match self.all_basics()[number] {
             Basic::Faults(index) => self.with_single_faults(index, random),
-            Basic::Combined(combination) => self.combined(combination, guide, random),
+            Basic::Combined(combination) => {
+                self.combined(&self.variants[0], combination, guide, random)
+            }
+            Basic::Size(variant) => {
+                self.combined(&with_mostly_writes(variant), &SIZE, guide, random)
+            }
             Basic::Growth(plan) => Ok(plan.clone()),
             Basic::SingleNode => self.alone(random),
             Basic::Damage(template) => self.damaged(template, number, random),
@@ -151,11 +173,12 @@ impl Grammar {
     /// It has no final restart, which would free a node that is only stuck in memory.
     fn combined(
         &self,
+        draft: &Draft,
         combination: &Combination,
         guide: &dyn Guide,
         random: &mut impl Rng,
     ) -> Result<Plan> {
-        let draft = self.variants[0].with_name(NAME);
+        let draft = draft.with_name(NAME);
         let names = node_names(self.usual_size(), &self.hosts);
         let usable = &self.sizes[&self.usual_size()];
         // The first of each role is its plainest form, such as a kill.
@@ -166,9 +189,10 @@ impl Grammar {
             .into_iter()
             .flatten()
             .collect();
+        acts.background = first_of(Role::Background);
         acts.traffic = Role::TRAFFIC.into_iter().filter_map(first_of).collect();
         for act in combination.acts {
-            acts.play(act);
+            acts.play(*act);
         }
         let entries = acts.entries.into_iter().collect::<Result<_>>()?;
         let workloads = draft.playbook.workloads[..1].to_vec();
@@ -325,4 +349,15 @@ impl Grammar {
             .with_faults(entries)
             .plan()?)
     }
+}
+
+/// Writes make the log grow, and so bring snapshots about. Reads would only take up the links.
+fn with_mostly_writes(draft: &Draft) -> Draft {
+    let mut load = draft.playbook.workloads[0].clone();
+    if load.kind == Kind::REGISTER {
+        load.clients = Count::per_node(3);
+        load.readers = Some(Count::per_node(1));
+        load = load.with_mix(&[("read", 1), ("write", 9)]);
+    }
+    draft.with_workloads(vec![load])
 }

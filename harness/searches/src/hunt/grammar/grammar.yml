@@ -12,6 +12,8 @@
 #   burst       is traffic that a node gets as it goes
 #   blind       is a request that concerns a node that is away
 #   late        holds up the messages to a leader that is about to go
+#   narrow      leaves links that have room for the workloads, and take seconds for a large value
+#   bulk        is large values; its act sets their rate
 faults:
   - {role: crash, weight: 8, fault: {kill: NODES}}
   - {role: crash, weight: 2, fault: {stop: NODES}}
@@ -47,7 +49,9 @@ faults:
   - {role: background, weight: 0.5, fault: {loss: {on: NODES, share: {from: 1, to: 10, unit: "%"}}}}
   - {role: strain, weight: 4, fault: {ballast: {on: NODES, bytes: {from: 20000, to: 1000000}, rate: {from: 1, to: 4}}}}
   - {role: background, weight: 3, fault: {ballast: {on: NODES, bytes: {from: 100, to: 100000}, rate: {from: 3, to: 12}}}}
-  - {role: burst, weight: 1, fault: {ballast: {on: NODES, bytes: {from: 1, to: 200}, rate: {from: 300, to: 1500}}}}
+  - {role: burst, weight: 1, fault: {ballast: {on: NODES, bytes: {from: 1, to: 200}, rate: {from: 500, to: 1500}}}}
+  - {role: narrow, weight: 1, fault: {rate: {on: NODES, kbit: 4000}}}
+  - {role: bulk, weight: 1, fault: {ballast: {on: NODES, bytes: {from: 400000, to: 600000}, rate: 4}}}
   - {role: blind, weight: 1, fault: {membership: {do: transfer, on: NODES, unsafely: true}}}
   - role: error
     weight: 6

@@ -73,6 +73,9 @@ const FURTHER_OUTAGE: f64 = 0.25;
 /// A system may support faults and settings alone, but not together. So a run is drawn up to this many times.
 const DRAWS_MAX: usize = 20;
 
+/// A node that returns needs this long to start, and to report a position at which it can stand still.
+const PATIENCE_MARGIN: Duration = Duration::from_secs(5);
+
 /// What earlier episodes have shown.
 pub(super) trait Guide {
     /// How long a cluster of this size takes to recover from a crash.
@@ -121,7 +124,10 @@ pub(crate) struct Grammar {
     /// For each kind of workload, the shape of its keys.
     workloads: BTreeMap<String, Value>,
     has_leader: bool,
+    reports_lag: bool,
     has_level: bool,
+    /// The time that a node may take to start, or to recover.
+    ready_within: Duration,
     /// See [`Subject::hosts`].
     hosts: Vec<String>,
     /// The basic run in which the cluster grows, if the system can.
@@ -216,7 +222,12 @@ impl Grammar {
             rate: templates.rate,
             workloads: templates.workloads,
             has_leader: definition.has_leader(),
+            reports_lag: definition
+                .members
+                .iter()
+                .any(|members| members.view.lag.is_some()),
             has_level: promises.level.is_some(),
+            ready_within: definition.ready.within.0,
             hosts: subject.hosts.clone(),
             growth: None,
         };
@@ -324,6 +335,8 @@ impl Grammar {
             nodes: names.len(),
             names,
             has_leader: self.has_leader,
+            reports_lag: self.reports_lag,
+            patience: self.ready_within + PATIENCE_MARGIN,
             guide,
             random,
             unit: guide.recovery(names.len()).as_secs_f64(),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::Result;
 use ordeal_nemesis::{Fault, Shape, Target};
-use ordeal_playbook::scenes;
+use ordeal_playbook::{Cast, scenes};
 use ordeal_yaml::source::Source;
 use rand::Rng;
 use serde::Deserialize;
@@ -60,13 +60,21 @@ pub(super) enum Role {
     Burst,
     Blind,
     Late,
+    Narrow,
+    Bulk,
     /// From `promises.faults`. It keeps its target, and nothing overlaps with it.
     Own,
 }
 
 impl Role {
     /// These are no faults by themselves. Each makes an absence worse, in an act of its own.
-    pub(super) const TRAFFIC: [Role; 3] = [Role::Burst, Role::Blind, Role::Late];
+    pub(super) const TRAFFIC: [Role; 5] = [
+        Role::Burst,
+        Role::Blind,
+        Role::Late,
+        Role::Narrow,
+        Role::Bulk,
+    ];
 }
 
 #[derive(Debug, Clone, Deserialize)]
@@ -135,7 +143,10 @@ impl Template {
         if self.kind() == "partition" && self.role == Role::Absence {
             let named = target.names();
             let others: Vec<&String> = nodes.iter().filter(|it| !named.contains(it)).collect();
+            let is_part = |name: &String| Cast::PARTS.contains(&name.as_str());
             on = match target {
+                // Which nodes are the others is only known during the run. A single group is cut off from them.
+                Target::Names(_) if named.iter().any(is_part) => serde_json::to_value([&named])?,
                 Target::Names(_) if !others.is_empty() => serde_json::to_value((&named, others))?,
                 Target::Leader => return Ok(Fault::partition(Shape::Leader)),
                 Target::There => return Ok(Fault::partition(Shape::There)),

@@ -1,5 +1,6 @@
 use std::collections::BTreeSet;
 
+use ordeal_nemesis::Fault;
 use ordeal_playbook::Cue;
 use serde_json::json;
 
@@ -56,7 +57,8 @@ fn episodes_are_valid_and_each_has_a_few_of_all_faults() {
     for (plan, own) in &drawn {
         let playbook = &plan.loaded.playbook;
         let mut of_swarm = kinds_of(plan);
-        of_swarm.retain(|kind| !["ballast", "silence", "membership", "message"].contains(kind));
+        let traffic = ["ballast", "silence", "membership", "message", "rate"];
+        of_swarm.retain(|kind| !traffic.contains(kind));
         assert!(of_swarm.len() <= 7 && playbook.workloads.len() <= WORKLOADS_MAX);
         assert_eq!(
             playbook.faults.last().unwrap().when.from,
@@ -349,6 +351,31 @@ fn the_basics_have_a_burst_a_silence_a_blind_request_and_late_answers() {
         kinds.is_superset(&["ballast", "silence", "membership", "message"].into()),
         "{kinds:?}"
     );
+}
+
+#[test]
+fn each_variant_of_the_settings_gets_large_writes_that_fill_less_than_half_of_a_narrow_link() {
+    let (grammar, mut settings) = (grammar("raft-node", &[]), Vec::new());
+    for number in 0..grammar.basics() {
+        let mut random = ordeal_system::generator::random(1, "test", number as u64);
+        let plan = grammar.basic(number, &Reach::default(), &mut random);
+        let playbook = plan.unwrap().loaded.playbook;
+        if let [first, second, ..] = &playbook.faults[..]
+            && let (Fault::Rate(links), Fault::Ballast(writes)) = (&first.fault, &second.fault)
+            && second.when.follows()
+        {
+            let kbit = 2.0 * 8.0 * writes.bytes as f64 * writes.rate.0 / 1000.0;
+            assert!(
+                (0.4..0.5).contains(&(kbit / f64::from(*links.kbit))),
+                "{kbit}"
+            );
+            settings.push(playbook.system.with);
+        }
+    }
+
+    let variants = grammar.variants.iter();
+    let of_variants: Vec<_> = variants.map(|it| it.playbook.system.with.clone()).collect();
+    assert_eq!(settings, of_variants);
 }
 
 #[test]

@@ -3,11 +3,12 @@
 //!
 //! An act is one fault, a lasting one during which others strike, the same fault again and again, a storm, a change of
 //! members and its way back, a fault that waits for a situation together with those that bring the situation about, an
-//! absence that [traffic] makes worse, or a strike with its [sequel](sequels).
+//! absence that [traffic] makes worse, a strike with its [sequel](sequels), or a transfer of some [size].
 
 mod aimed;
 mod overlapping;
 mod sequels;
+mod size;
 mod traffic;
 
 use std::time::Duration;
@@ -54,10 +55,14 @@ pub(super) enum Act {
     Meddling,
     Aftermath(Sequel),
     LateAnswers,
+    Overtaken,
+    /// Only the basics have it: several workloads at once could fill the links by themselves.
+    LargeWrites,
+    SlowReturn,
 }
 
 /// How often each act is drawn, in clusters of one node, of two, of three or four, and of more.
-const WEIGHTS: [(Act, [u32; 4]); 13] = [
+const WEIGHTS: [(Act, [u32; 4]); 15] = [
     (Act::Single, [6, 6, 1, 1]),
     (Act::Aimed, [5, 6, 7, 7]),
     (Act::Repeated, [4, 4, 2, 2]),
@@ -71,6 +76,8 @@ const WEIGHTS: [(Act, [u32; 4]); 13] = [
     (Act::Aftermath(Sequel::LeaderGoes), [0, 1, 1, 1]),
     (Act::Aftermath(Sequel::VictimLeads), [0, 1, 1, 1]),
     (Act::LateAnswers, [0, 0, 2, 2]),
+    (Act::Overtaken, [0, 0, 1, 1]),
+    (Act::SlowReturn, [0, 0, 1, 1]),
 ];
 
 impl Act {
@@ -89,7 +96,7 @@ impl Act {
 pub(super) struct Acts<'a, R> {
     /// The few that this episode uses.
     pub(super) templates: Vec<&'a Template>,
-    /// The bursts, blind requests and late answers that this episode uses. Only some acts have them.
+    /// The [traffic](Role::TRAFFIC) that this episode uses. Only some acts have them.
     pub(super) traffic: Vec<&'a Template>,
     pub(super) background: Option<&'a Template>,
     pub(super) situations: &'a [Situation],
@@ -97,6 +104,10 @@ pub(super) struct Acts<'a, R> {
     pub(super) nodes: usize,
     pub(super) names: &'a [String],
     pub(super) has_leader: bool,
+    /// True if the system says how far a member lags behind.
+    pub(super) reports_lag: bool,
+    /// A member that stands still for this long has been left behind.
+    pub(super) patience: Duration,
     pub(super) guide: &'a dyn Guide,
     pub(super) random: &'a mut R,
     /// The seconds of which the times of the current act are multiples.
@@ -115,6 +126,14 @@ fn length(guide: &dyn Guide, nodes: usize) -> Duration {
 
 fn millis(seconds: f64) -> Span {
     Span::millis((seconds * 1000.0).round().max(1.0) as u64)
+}
+
+/// The beginning of an act that names its nodes by their parts, such as `the-follower`.
+fn with_new_parts() -> When {
+    When {
+        recast: true,
+        ..When::after_recovery()
+    }
 }
 
 impl<'a, R: Rng> Acts<'a, R> {
@@ -155,6 +174,9 @@ impl<'a, R: Rng> Acts<'a, R> {
             Act::Meddling => self.meddling(),
             Act::Aftermath(sequel) => self.aftermath(sequel),
             Act::LateAnswers => self.late_answers(),
+            Act::Overtaken => self.overtaken(),
+            Act::LargeWrites => self.large_writes(),
+            Act::SlowReturn => self.slow_return(),
         }
     }
 

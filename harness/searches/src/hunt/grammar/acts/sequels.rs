@@ -2,13 +2,13 @@
 //! corrected it yet.
 
 use ordeal_nemesis::Target;
-use ordeal_playbook::{Cue, When};
+use ordeal_playbook::{Cast, Cue, When};
 use rand::seq::IndexedRandom;
 use rand::{Rng, RngExt};
 
 use super::super::OVERLAP;
 use super::super::templates::Role;
-use super::{Acts, DOWN, millis};
+use super::{Acts, DOWN, LASTS, millis, with_new_parts};
 
 #[derive(Clone, Copy)]
 pub(in super::super) enum Sequel {
@@ -64,7 +64,8 @@ impl<R: Rng> Acts<'_, R> {
         let mut absences = self.templates.iter().filter(|it| it.role == Role::Absence);
         let partition = *absences.find(|it| it.kind() == "partition")?;
 
-        let alone = self.time(1.5, 5.0);
+        // Long enough for an election on either side.
+        let alone = self.time(3.0, 8.0);
         self.add(partition, victim, alone, When::cued(Cue::BeforeHeal));
         Some(alone)
     }
@@ -98,5 +99,33 @@ impl<R: Rng> Acts<'_, R> {
         self.add(absence, &leader, away, When::after_previous(millis(lead)));
         self.aim(OVERLAP, true);
         Some(lead + away.max(release))
+    }
+
+    /// A leader is away while its successor is replaced too, and is slow as it returns. It then has the messages of several terms
+    /// to handle at once.
+    pub(super) fn overtaken(&mut self) -> Option<f64> {
+        let (absence, crash) = (
+            self.template(&[Role::Absence])?,
+            self.template(&[Role::Crash])?,
+        );
+        let victim = Target::node(Cast::LEADER);
+        let (first_term, second_term) = (self.time(2.5, 3.5), self.time(2.5, 3.5));
+        self.add(absence, &victim, first_term + second_term, with_new_parts());
+
+        let mut slow = 0.0;
+        if let Some(strain) = self.background.filter(|it| it.kind() != absence.kind()) {
+            slow = self.time(2.0, 3.0);
+            self.add(strain, &victim, slow, When::cued(Cue::BeforeHeal));
+        }
+
+        let successor = self.leader();
+        self.add(
+            crash,
+            &successor,
+            LASTS.0,
+            When::after_previous(millis(first_term)),
+        );
+        self.aim(OVERLAP, true);
+        Some(first_term + second_term + slow)
     }
 }

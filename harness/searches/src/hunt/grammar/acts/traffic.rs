@@ -4,19 +4,27 @@
 use std::ops::RangeInclusive;
 
 use ordeal_nemesis::{Fault, Target};
-use ordeal_playbook::{Cue, FaultEntry, When};
+use ordeal_playbook::{Cast, Cue, FaultEntry, Until, When};
 use rand::seq::IndexedRandom;
 use rand::{Rng, RngExt};
 
 use super::super::OVERLAP;
+use super::super::shape::magnitude;
 use super::super::templates::{Role, Template};
-use super::{Acts, DOWN, millis};
+use super::{Acts, DOWN, millis, with_new_parts};
+
+/// The fewest and the most writes that a node misses after a burst.
+const MISSED_WRITES: (f64, f64) = (20.0, 120.0);
 
 /// How often an administrator asks while a node is away. One who gets no answer asks again.
-const REQUESTS: RangeInclusive<usize> = 2..=3;
+const REQUESTS: RangeInclusive<usize> = 3..=4;
 
-/// The share of these requests' acts in which the leader is cut off too.
-const LEADER_GOES: f64 = 0.8;
+/// About the time after which such a request is given up.
+const REQUEST_SECONDS: f64 = 1.4;
+
+/// The share of these requests' acts in which the node has crashed. It refuses connections at once, so the retries of the
+/// others back off much sooner than if they time out.
+const CRASHED: f64 = 0.75;
 
 impl<'a, R: Rng> Acts<'a, R> {
     pub(super) fn of_traffic(&mut self, role: Role) -> Option<&'a Template> {
@@ -28,14 +36,19 @@ impl<'a, R: Rng> Acts<'a, R> {
     /// that no further write helps it to catch up.
     pub(super) fn interrupted(&mut self) -> Option<f64> {
         let (absence, victim) = (self.absence()?, self.leader());
-        let (away, quiet) = (self.time(1.5, 4.0), self.time(1.0, 3.0));
+        let (away, quiet) = (self.time(4.0, 6.0), self.time(0.5, 1.5));
 
         let mut when = When::after_recovery();
         if let Some(burst) = self.of_traffic(Role::Burst) {
             let lead = self.time(0.05, 0.3);
-            self.add(burst, &victim, lead + away / 2.0, when);
+            let lasts = lead + self.time(0.6, 1.0);
+            self.add(burst, &victim, lasts, when);
             when = When::after_previous(millis(lead));
         }
+
+        // What it finds on its return depends on how far the others have come, and not on how long they took to elect.
+        let (fewest, most) = MISSED_WRITES;
+        when.until = Some(Until::Writes(magnitude(fewest, most, self.random) as u64));
         self.add(absence, &victim, away, when);
 
         let silence = When::cued(Cue::BeforeHeal).lasting(millis(quiet));
@@ -44,42 +57,36 @@ impl<'a, R: Rng> Acts<'a, R> {
         Some(away + quiet)
     }
 
-    /// An administrator does not know that a node is away, and asks for something that needs it. Often the leader is then cut off
-    /// with these requests still open. It keeps its memory, and must be able to lead again.
+    /// An administrator does not know that a follower is away, and asks for something that needs it. The leader is then cut
+    /// off with these requests still open. It keeps its memory, and must be able to lead again.
     pub(super) fn meddling(&mut self) -> Option<f64> {
         let request = self.of_traffic(Role::Blind)?;
-        let absence = self.template(&DOWN)?;
-        let victim = self.node();
-        // Retries back off, so only a long absence finds the others asleep.
-        let away = self.time(6.0, 16.0);
-        self.add(absence, &victim, away, When::after_recovery());
+        let outage = self.template(&[Role::Absence])?;
+        let has_crashed = self.random.random_bool(CRASHED);
+        let absence = self.template(if has_crashed { &[Role::Crash] } else { &DOWN })?;
+        let (victim, leader) = (Target::node(Cast::FOLLOWER), Target::node(Cast::LEADER));
 
-        // The requests may also come when it is back, but has not caught up.
-        let mut delay = away * self.random.random_range(0.5..1.1);
-        let mut seconds = delay;
-        for _ in 0..self.random.random_range(REQUESTS) {
-            self.add(request, &victim, 0.0, When::after_previous(millis(delay)));
-            delay = self.time(0.05, 0.5);
-            seconds += delay;
+        // Retries back off, so only a long absence finds the others asleep. It returns while the leader is away.
+        let (unnoticed, lasts) = (self.time(4.0, 10.0), self.time(1.5, 3.0));
+        let requests = self.random.random_range(REQUESTS);
+        let away = unnoticed + requests as f64 * REQUEST_SECONDS;
+        self.add(absence, &victim, away, with_new_parts());
+
+        self.add(
+            request,
+            &victim,
+            0.0,
+            When::after_previous(millis(unnoticed)),
+        );
+        for _ in 1..requests {
+            self.add(request, &victim, 0.0, When::cued(Cue::Previous));
         }
 
-        let outage = self.template(&[Role::Absence]);
-        if let Some(outage) = outage.filter(|_| self.random.random_bool(LEADER_GOES)) {
-            let (leader, lasts) = (self.leader(), self.time(1.0, 3.0));
-            // Not `previous`, which would wait for the answer to the last request.
-            let when = When::cued(Cue::BeforePrevious);
-            self.add(outage, &leader, lasts, when);
-            self.aim(OVERLAP, true);
-            seconds += lasts + self.lead_in_turn(request);
-        }
-        Some(seconds.max(away))
-    }
+        // Not `previous`, which would wait for the answer to the last request.
+        self.add(outage, &leader, lasts, When::cued(Cue::BeforePrevious));
+        self.aim(OVERLAP, true);
 
-    /// Each node leads once, with whatever is stuck in its memory. Returns how many seconds that takes.
-    fn lead_in_turn(&mut self, transfer: &Template) -> f64 {
-        for name in self.names {
-            self.add(transfer, &Target::node(name), 0.0, When::after_recovery());
-        }
-        self.recovery()
+        self.add(request, &leader, 0.0, When::after_recovery());
+        Some(away + lasts + self.recovery())
     }
 }
