@@ -76,20 +76,28 @@ static COMBINATIONS: [Combination; 5] = [
     },
 ];
 
-/// Each variant of the settings has this run, because they decide how large a value may be, and how often a snapshot is taken.
-static SIZE: Combination = Combination {
-    acts: &[Act::LargeWrites, Act::SlowReturn],
-    absence: "partition",
-    needs: &[Role::Narrow, Role::Bulk, Role::Crash],
-    is_early: false,
-};
+/// Each variant of the settings has these runs, because it decides how large a value may be, and how often a snapshot is taken.
+static SIZES: [Combination; 2] = [
+    Combination {
+        acts: &[Act::LargeWrites],
+        absence: "partition",
+        needs: &[Role::Narrow, Role::Bulk],
+        is_early: false,
+    },
+    Combination {
+        acts: &[Act::SlowReturn],
+        absence: "partition",
+        needs: &[Role::Narrow, Role::Bulk, Role::Crash],
+        is_early: false,
+    },
+];
 
 enum Basic<'a> {
     /// Some faults, one after the other, on the leader and on a follower. The first run has none.
     Faults(usize),
     Combined(&'static Combination),
     /// Has one of the variants.
-    Size(&'a Draft),
+    Size(&'static Combination, &'a Draft),
     Growth(&'a Plan),
     SingleNode,
     Damage(&'a Template),
@@ -112,30 +120,40 @@ impl Grammar {
         templates
     }
 
+    /// In the order of their yield, because a short hunt on a slow system does not get to the end.
     fn all_basics(&self) -> Vec<Basic<'_>> {
         let mut all: Vec<Basic> = (0..self.single_faults()).map(Basic::Faults).collect();
+        let templates = self.basic_templates().into_iter();
+        let harsh = templates.take_while(|template| template.role != Role::Strain);
+        let mild = all.split_off(all.len().min(1 + harsh.count().div_ceil(FAULTS_PER_RUN)));
 
-        let usable = &self.sizes[&self.usual_size()];
-        let is_supported = |role: &Role| usable.iter().any(|template| template.role == *role);
-        let is_possible = |combination: &&Combination| {
-            self.usual_size() > 2
-                && self.absence_of(combination).is_some()
-                && combination.needs.iter().all(is_supported)
-        };
-        let possible = COMBINATIONS.iter().filter(is_possible);
-        let (early, late): (Vec<_>, Vec<_>) =
-            possible.partition(|combination| combination.is_early);
+        let possible = COMBINATIONS.iter().filter(|it| self.supports(it));
+        let (early, late): (Vec<_>, Vec<_>) = possible.partition(|it| it.is_early);
         let position = all.len().min(EARLY);
         all.splice(position..position, early.into_iter().map(Basic::Combined));
-        all.extend(late.into_iter().map(Basic::Combined));
-        if is_possible(&&SIZE) {
-            all.extend(self.variants.iter().map(Basic::Size));
-        }
 
         all.extend(self.growth.iter().map(Basic::Growth));
         all.extend(self.crashes_alone().take(1).map(|_| Basic::SingleNode));
         all.extend(self.damages().map(Basic::Damage));
+        all.extend(late.into_iter().map(Basic::Combined));
+        for size in SIZES.iter().filter(|it| self.supports(it)) {
+            all.extend(
+                self.variants
+                    .iter()
+                    .map(|variant| Basic::Size(size, variant)),
+            );
+        }
+
+        all.extend(mild);
         all
+    }
+
+    fn supports(&self, combination: &Combination) -> bool {
+        let usable = &self.sizes[&self.usual_size()];
+        let has_fault = |role: &Role| usable.iter().any(|template| template.role == *role);
+        self.usual_size() > 2
+            && self.absence_of(combination).is_some()
+            && combination.needs.iter().all(has_fault)
     }
 
     /// The absence of a combination, or any other if the system's promises leave that kind out.
@@ -161,8 +179,8 @@ impl Grammar {
             Basic::Combined(combination) => {
                 self.combined(&self.variants[0], combination, guide, random)
             }
-            Basic::Size(variant) => {
-                self.combined(&with_mostly_writes(variant), &SIZE, guide, random)
+            Basic::Size(size, variant) => {
+                self.combined(&with_mostly_writes(variant), size, guide, random)
             }
             Basic::Growth(plan) => Ok(plan.clone()),
             Basic::SingleNode => self.alone(random),

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::support::{Lab, Run, assert_contains};
+use crate::support::{Lab, Run, assert_contains, built, skip};
 
 /// Only n1 may lead, so it never fails over.
 const ONE_LEADER: &str = "\
@@ -159,4 +159,22 @@ expect: {{available: {{within: 2s, while: majority}}, unrecovered: allowed}}
         figures["ok"].as_u64() > figures["fail"].as_u64().map(|it| 3 * it),
         "{figures}"
     );
+}
+
+#[test]
+fn narrow_links_show_the_setbacks_of_a_broken_node_and_none_of_the_sound_one() {
+    if !built("ordeal-node-bugs").is_file() {
+        return skip("ordeal-node-bugs is not built");
+    }
+    let Some(lab) = Lab::up("setbacks", 3) else {
+        return;
+    };
+
+    let bugs = "bugs=[heartbeats-behind-data,sent-snapshot-deleted]";
+    let line = format!("run raft/narrow-links --set binary=ordeal-node-bugs --set {bugs}");
+    lab.ordeal(&line).exits(2);
+    let setbacks = ["leaves a member behind", "loses its leader at large writes"];
+    assert_contains(&lab.results().to_string(), &setbacks);
+
+    lab.ordeal("run raft/narrow-links").exits(0);
 }
