@@ -44,14 +44,11 @@ pub(crate) fn run(number: &str, netem: &[&str]) -> Result<()> {
                 if shape.corrupts() {
                     corrupt(packet.get_payload_mut());
                 }
-                match &mut link {
-                    Some(link) => link.add(Instant::now(), packet, Message::get_payload),
-                    None => {
-                        _ = waiting.insert(
-                            (shape.delayed(Instant::now()), packet.get_packet_id()),
-                            packet,
-                        )
-                    }
+                if let Some(link) = &mut link {
+                    link.add(Instant::now(), packet, Message::get_payload);
+                } else {
+                    let due = shape.delayed(Instant::now());
+                    waiting.insert((due, packet.get_packet_id()), packet);
                 }
             }
             Err(error) if error.kind() == ErrorKind::WouldBlock => {
