@@ -94,14 +94,16 @@ mod tests {
 
     /// The port of each packet in the order of their delivery, with the milliseconds until then. A byte takes a millisecond.
     fn deliveries(packets: &[(u8, usize)]) -> Vec<(u8, u128)> {
-        let (start, mut link) = (Instant::now(), Link::new(1000.0));
+        let start = Instant::now();
+        let mut link = Link::new(1000.0);
         for (port, length) in packets {
             let mut packet = vec![0; *length];
             (packet[0], packet[21]) = (0x45, *port);
             link.add(start, packet, Vec::as_slice);
         }
 
-        let (mut now, mut delivered) = (start, Vec::new());
+        let mut now = start;
+        let mut delivered = Vec::new();
         while let Some((sent, packet)) = link.send(now) {
             assert!(link.send(now).is_none());
             delivered.push((packet[21], (sent - start).as_millis()));

@@ -8,8 +8,9 @@ use ordeal_control::cluster::{self, Kind};
 use ordeal_launch::launcher::Place;
 use ordeal_playbook::system_parameters;
 use ordeal_system::System;
-use ordeal_system::workload::Load;
+use ordeal_system::workload::{self, Load};
 use ordeal_yaml::source::{Source, from_json};
+use ordeal_yaml::units::Count;
 
 use crate::promises::{self, Draft};
 
@@ -30,6 +31,16 @@ pub(super) struct Subject {
 pub(super) fn standard_workloads() -> Vec<Load> {
     let (file, text) = ("workloads.yml".into(), include_str!("workloads.yml").into());
     Source { file, text }.parse().expect("valid workloads")
+}
+
+/// A register whose clients mostly write, because writes make the log grow, and so bring snapshots about. Other workloads stay as they are.
+pub(super) fn mostly_writing(mut load: Load) -> Load {
+    if load.kind != workload::Kind::REGISTER {
+        return load;
+    }
+    load.clients = Count::per_node(3);
+    load.readers = Some(Count::per_node(1));
+    load.with_mix(&[("read", 1), ("write", 9)])
 }
 
 impl Subject {

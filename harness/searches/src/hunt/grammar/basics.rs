@@ -12,6 +12,7 @@ use rand::Rng;
 use super::acts::{Act, Sequel};
 use super::templates::{Role, Template};
 use super::{Grammar, Guide, node_names};
+use crate::hunt::subject::mostly_writing;
 use crate::promises::Draft;
 
 const NAME: &str = "hunt-basics";
@@ -180,7 +181,8 @@ impl Grammar {
                 self.combined(&self.variants[0], combination, guide, random)
             }
             Basic::Size(size, variant) => {
-                self.combined(&with_mostly_writes(variant), size, guide, random)
+                let load = mostly_writing(variant.playbook.workloads[0].clone());
+                self.combined(&variant.with_workloads(vec![load]), size, guide, random)
             }
             Basic::Growth(plan) => Ok(plan.clone()),
             Basic::SingleNode => self.alone(random),
@@ -367,15 +369,4 @@ impl Grammar {
             .with_faults(entries)
             .plan()?)
     }
-}
-
-/// Writes make the log grow, and so bring snapshots about. Reads would only take up the links.
-fn with_mostly_writes(draft: &Draft) -> Draft {
-    let mut load = draft.playbook.workloads[0].clone();
-    if load.kind == Kind::REGISTER {
-        load.clients = Count::per_node(3);
-        load.readers = Some(Count::per_node(1));
-        load = load.with_mix(&[("read", 1), ("write", 9)]);
-    }
-    draft.with_workloads(vec![load])
 }

@@ -12,7 +12,7 @@ use ordeal_system::{Change, Join, Promises, Scene};
 use ordeal_yaml::units::{Count, Rate};
 
 use super::strikes::{DOWN, StepFault, Strike, lag, slowness};
-use crate::hunt::subject::Subject;
+use crate::hunt::subject::{Subject, mostly_writing};
 use crate::promises::{Draft, Probed, Unsupported};
 
 /// Writes count as failed when they time out, so an outage shows this much later.
@@ -91,11 +91,7 @@ impl Playbooks {
         loads.extend(others.into_iter().cycle().nth(number));
         let loads = loads.into_iter().enumerate().map(|(at, mut load)| {
             load.rate = Some(Rate(if at == 0 { 90.0 } else { 20.0 }));
-            if load.kind == Kind::REGISTER {
-                load.clients = Count::per_node(3);
-                load.readers = Some(Count::per_node(1));
-                load.with_mix(&[("read", 1), ("write", 9)])
-            } else if load.kind == Kind::WATCH {
+            if load.kind == Kind::WATCH {
                 load.clients = Count::per_node(6);
                 load.readers = Some(Count::per_node(4));
                 load.keys = Some(4);
@@ -103,7 +99,7 @@ impl Playbooks {
                 // A compaction would end the watches on a node that lags.
                 load.with_mix(&[("write", 20), ("watch", 1)])
             } else {
-                load
+                mostly_writing(load)
             }
         });
         loads.collect()

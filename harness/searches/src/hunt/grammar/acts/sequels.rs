@@ -104,12 +104,11 @@ impl<R: Rng> Acts<'_, R> {
     /// A leader is away while its successor is replaced too, and is slow as it returns. It then has the messages of several terms
     /// to handle at once.
     pub(super) fn overtaken(&mut self) -> Option<f64> {
-        let (absence, crash) = (
-            self.template(&[Role::Absence])?,
-            self.template(&[Role::Crash])?,
-        );
+        let absence = self.template(&[Role::Absence])?;
+        let crash = self.template(&[Role::Crash])?;
         let victim = Target::node(Cast::LEADER);
-        let (first_term, second_term) = (self.time(2.5, 3.5), self.time(2.5, 3.5));
+        let first_term = self.time(2.5, 3.5);
+        let second_term = self.time(2.5, 3.5);
         self.add(absence, &victim, first_term + second_term, with_new_parts());
 
         let mut slow = 0.0;

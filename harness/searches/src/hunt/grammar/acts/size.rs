@@ -1,12 +1,13 @@
 //! The acts in which data takes time: large values on narrow links. A transfer that lasts a millisecond in a lab lasts
 //! seconds between real hosts, and then outlasts an election timeout, or the next snapshot.
 
+use anyhow::{Result, bail};
 use ordeal_nemesis::{Fault, Target};
 use ordeal_playbook::{Cast, Cue, FaultEntry, Until, When};
 use ordeal_yaml::units::Rate;
 use rand::Rng;
 
-use super::super::templates::Role;
+use super::super::templates::{Role, Template};
 use super::{Acts, millis, with_new_parts};
 
 /// The large writes of an act, and the share of the leader's link that they take.
@@ -23,12 +24,41 @@ const AWAY_MAX: f64 = 8.0;
 impl<R: Rng> Acts<'_, R> {
     /// Now and then, a write takes longer to reach the followers than they wait for a heartbeat.
     pub(super) fn large_writes(&mut self) -> Option<f64> {
-        let (narrow, bulk) = (self.of_traffic(Role::Narrow)?, self.of_traffic(Role::Bulk)?);
+        let narrow = self.of_traffic(Role::Narrow)?;
+        let bulk = self.of_traffic(Role::Bulk)?;
+
         let leader = self.leader();
-        let links = narrow.on(&Target::All, self.names, self.random);
-        let writes = bulk.on(&leader, self.names, self.random);
-        let (Ok(Fault::Rate(links)), Ok(Fault::Ballast(mut writes))) = (links, writes) else {
-            return None;
+        let drawn = self.narrow_links_and_writes(narrow, bulk, &leader);
+        let (faults, seconds) = match drawn {
+            Ok(drawn) => drawn,
+            Err(mistake) => {
+                self.entries.push(Err(mistake));
+                return None;
+            }
+        };
+
+        for (fault, when) in faults
+            .into_iter()
+            .zip([When::after_recovery(), When::cued(Cue::Previous)])
+        {
+            let entry = FaultEntry::new(fault, when.lasting(millis(seconds)));
+            self.entries.push(Ok(entry));
+        }
+        Some(seconds)
+    }
+
+    /// The two faults, with a rate of writes that suits the links, and the seconds that they last.
+    fn narrow_links_and_writes(
+        &mut self,
+        narrow: &Template,
+        bulk: &Template,
+        leader: &Target,
+    ) -> Result<([Fault; 2], f64)> {
+        let Fault::Rate(links) = narrow.on(&Target::All, self.names, self.random)? else {
+            bail!("expected `rate` in the role `narrow`");
+        };
+        let Fault::Ballast(mut writes) = bulk.on(leader, self.names, self.random)? else {
+            bail!("expected `ballast` in the role `bulk`");
         };
 
         let bits = 8.0 * (writes.bytes * (self.nodes - 1)) as f64;
@@ -37,19 +67,14 @@ impl<R: Rng> Acts<'_, R> {
 
         // The last write must have had its time, and no further one must begin.
         let seconds = (WRITES - 0.1) * gap;
-        let throughout = When::after_recovery().lasting(millis(seconds));
-        let meanwhile = When::cued(Cue::Previous).lasting(millis(seconds));
-        self.entries
-            .push(Ok(FaultEntry::new(Fault::Rate(links), throughout)));
-        self.entries
-            .push(Ok(FaultEntry::new(Fault::Ballast(writes), meanwhile)));
-        Some(seconds)
+        Ok(([Fault::Rate(links), Fault::Ballast(writes)], seconds))
     }
 
     /// A follower returns to a filled store through a narrow link, while the writes go on. The link stays narrow until the
     /// follower has caught up, or has had all the time that the system may take.
     pub(super) fn slow_return(&mut self) -> Option<f64> {
-        let (narrow, bulk) = (self.of_traffic(Role::Narrow)?, self.of_traffic(Role::Bulk)?);
+        let narrow = self.of_traffic(Role::Narrow)?;
+        let bulk = self.of_traffic(Role::Bulk)?;
         // A node that is only cut off gets some of what it has missed from the buffers of its connections.
         let crash = self.template(&[Role::Crash])?;
 

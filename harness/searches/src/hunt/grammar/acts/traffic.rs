@@ -36,7 +36,8 @@ impl<'a, R: Rng> Acts<'a, R> {
     /// that no further write helps it to catch up.
     pub(super) fn interrupted(&mut self) -> Option<f64> {
         let (absence, victim) = (self.absence()?, self.leader());
-        let (away, quiet) = (self.time(4.0, 6.0), self.time(0.5, 1.5));
+        let away = self.time(4.0, 6.0);
+        let quiet = self.time(0.5, 1.5);
 
         let mut when = When::after_recovery();
         if let Some(burst) = self.of_traffic(Role::Burst) {
@@ -64,10 +65,12 @@ impl<'a, R: Rng> Acts<'a, R> {
         let outage = self.template(&[Role::Absence])?;
         let has_crashed = self.random.random_bool(CRASHED);
         let absence = self.template(if has_crashed { &[Role::Crash] } else { &DOWN })?;
-        let (victim, leader) = (Target::node(Cast::FOLLOWER), Target::node(Cast::LEADER));
+        let victim = Target::node(Cast::FOLLOWER);
+        let leader = Target::node(Cast::LEADER);
 
         // Retries back off, so only a long absence finds the others asleep. It returns while the leader is away.
-        let (unnoticed, lasts) = (self.time(4.0, 10.0), self.time(1.5, 3.0));
+        let unnoticed = self.time(4.0, 10.0);
+        let lasts = self.time(1.5, 3.0);
         let requests = self.random.random_range(REQUESTS);
         let away = unnoticed + requests as f64 * REQUEST_SECONDS;
         self.add(absence, &victim, away, with_new_parts());
