@@ -160,6 +160,9 @@ fn a_misspelled_variable_is_refused_in_every_key_of_the_schema() {
         if whole["groups"]["when"].is_string() {
             whole["parameters"]["groups"] = 2.into();
         }
+        if whole["raft"]["when"].is_string() {
+            whole["raft"]["when"] = "true".into();
+        }
         for (name, site) in sites(&whole) {
             cases
                 .entry(name)
