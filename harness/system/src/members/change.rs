@@ -389,7 +389,8 @@ impl Members {
         other: Option<Node>,
     ) -> Result<(), Refusal> {
         let view = self.answer(leader).await.map_err(Refusal::Temporary)?;
-        let (target, other) = (Value::from(Serde(target)), Value::from(Serde(other)));
+        let target = Value::from(Serde(target));
+        let other = Value::from(Serde(other));
         let context = minijinja::context! { target, other, bearer_token => self.token(), ..view };
         let control = &self.probes.control;
         let sent = request.send(&self.system, control, leader, &context, timeouts);
