@@ -13,6 +13,7 @@ import threading
 import traceback
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from queue import SimpleQueue
+from types import TracebackType
 from typing import Any
 
 from pysyncobj import SyncObj, SyncObjConf, SyncObjException, replicated
@@ -89,17 +90,19 @@ class Server(ThreadingHTTPServer):
             super().handle_error(request, client_address)
 
 
+def crash(kind: type[BaseException], error: BaseException, trace: TracebackType | None) -> None:
+    """An exception of the library is a crash. A plain exit could be by design, and would leave the verdict unknown."""
+    traceback.print_exception(kind, error, trace)
+    os.abort()
+
+
 store = Store()
 state = store.state()
 digest_requests: SimpleQueue[SimpleQueue[str]] = SimpleQueue()
 threading.Thread(target=Server((address, int(port)), Handler).serve_forever, daemon=True).start()
-try:
-    while True:
-        store.doTick(0.01)
-        state = store.state()
-        if not digest_requests.empty():
-            digest_requests.get().put(store.digest())
-except Exception:
-    # An exception of the library is a crash. A plain exit could be by design, and would leave the verdict unknown.
-    traceback.print_exc()
-    os.abort()
+sys.excepthook = crash
+while True:
+    store.doTick(0.01)
+    state = store.state()
+    if not digest_requests.empty():
+        digest_requests.get().put(store.digest())
