@@ -239,8 +239,14 @@ impl Snapshotter {
 
     // --- disk space -------------------------------------------------------------------------
 
-    pub(super) fn is_writing(&self) -> bool {
+    fn is_writing(&self) -> bool {
         self.groups.iter().any(|group| group.writing)
+    }
+
+    /// The full size of the snapshots that are being written.
+    pub(super) fn unfinished_bytes(&self) -> u64 {
+        let unfinished = self.groups.iter().filter(|group| group.writing);
+        unfinished.map(|group| group.next_bytes).sum()
     }
 
     /// The free space that it takes to give every group a new snapshot, without the ones being

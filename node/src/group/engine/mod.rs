@@ -467,7 +467,8 @@ impl Engine {
                 .entries
                 .iter()
                 .any(|entry| matches!(entry.payload, Payload::Configuration(_)));
-            self.space.written_bytes += write.entries.iter().map(entry_len).sum::<usize>() as u64;
+            let entry_bytes: usize = write.entries.iter().map(entry_len).sum();
+            self.space.claim(entry_bytes as u64);
             let last_index = write.entries.last().map(|entry| entry.index);
             let synced_index = Arc::clone(&self.replicas[at].synced_index);
             let append = Append {

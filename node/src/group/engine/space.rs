@@ -11,21 +11,44 @@ use super::Engine;
 /// The longest time between two measurements.
 const MEASURE_TICKS: u64 = 100;
 
+/// An entry takes space twice: in the log, and in the next snapshot.
+const COPIES: u64 = 2;
+
 #[derive(Debug, Default)]
 pub(super) struct Space {
     /// True while the free space is needed for snapshots.
     is_short: bool,
-    /// The free bytes beyond that, at the last measurement.
-    spare_bytes: u64,
-    /// Size of the entries that were written since then.
-    pub(super) written_bytes: u64,
-    measurement: Option<oneshot::Receiver<Result<u64, Errno>>>,
+    /// The free bytes beyond that, when the last measurement began. `None` before the first.
+    spare_bytes: Option<u64>,
+    /// The most that the entries since then can take.
+    claimed_bytes: u64,
+    measurement: Option<Measurement>,
+}
+
+#[derive(Debug)]
+struct Measurement {
+    available: oneshot::Receiver<Result<u64, Errno>>,
+    /// The part of `Space::claimed_bytes` that the result accounts for.
+    claimed_before: u64,
+}
+
+impl Space {
+    /// Accounts for new entries of this size.
+    pub(super) fn claim(&mut self, entry_bytes: u64) {
+        self.claimed_bytes += COPIES * entry_bytes;
+    }
+
+    /// True if writes may have used all the spare space. A fast disk can be filled between two measurements.
+    fn is_overdrawn(&self) -> bool {
+        self.spare_bytes
+            .is_some_and(|spare| self.claimed_bytes > spare)
+    }
 }
 
 impl Engine {
     /// True if commands that need more space are refused.
     pub(super) fn is_disk_full(&self) -> bool {
-        self.space.is_short || self.wal.is_full()
+        self.space.is_short || self.space.is_overdrawn() || self.wal.is_full()
     }
 
     /// Called at each tick.
@@ -33,12 +56,13 @@ impl Engine {
         let Some(measurement) = &mut self.space.measurement else {
             return self.measure_space_if_due();
         };
-        let Ok(result) = measurement.try_recv() else {
+        let Ok(result) = measurement.available.try_recv() else {
             return;
         };
+        let claimed_before = measurement.claimed_before;
         self.space.measurement = None;
         match result {
-            Ok(available) => self.judge_space(available),
+            Ok(available) => self.judge_space(available, claimed_before),
             Err(error) => {
                 if let Some(similar) = self.warnings.due("space") {
                     tracing::warn!(similar, "cannot measure the free space: {error}");
@@ -48,14 +72,16 @@ impl Engine {
     }
 
     fn measure_space_if_due(&mut self) {
-        // An entry takes space twice, in the log and in the next snapshot. Half may be used unmeasured.
-        let may_be_short = 4 * self.space.written_bytes > self.space.spare_bytes;
+        // Measuring at half of the spare space leaves the other half for the time that it takes.
+        let may_be_short = self.space.claimed_bytes > self.space.spare_bytes.unwrap_or(0) / 2;
         if !may_be_short && !self.ticks.is_multiple_of(MEASURE_TICKS) {
             return;
         }
         let (sender, receiver) = oneshot::channel();
-        self.space.measurement = Some(receiver);
-        self.space.written_bytes = 0;
+        self.space.measurement = Some(Measurement {
+            available: receiver,
+            claimed_before: self.space.claimed_bytes,
+        });
         let data = self.config.data.clone();
         tokio::task::spawn_blocking(move || {
             let stat = rustix::fs::statvfs(&data);
@@ -67,15 +93,23 @@ impl Engine {
         });
     }
 
-    fn judge_space(&mut self, available: u64) {
+    fn judge_space(&mut self, available: u64, claimed_before: u64) {
         let snapshots = self.snapshots.space_needed(&self.replicas);
-        // The log grows by a segment at a time, and writes go on until the next measurement.
+        // The log grows by a segment at a time, and the last write may overdraw the spare space.
         let segment = self.config.limits.segment_bytes;
         let needed = snapshots + segment + snapshots.min(segment);
-        self.space.spare_bytes = available.saturating_sub(needed);
 
-        // Snapshots that are being written will take more space.
-        let is_short = available < needed || (self.space.is_short && self.snapshots.is_writing());
+        // It is not known how much of their space the unfinished snapshots have taken. Within these bounds, the account decides.
+        let at_most = available.saturating_sub(needed);
+        let at_least = at_most.saturating_sub(self.snapshots.unfinished_bytes());
+        let spare_before = self.space.spare_bytes.unwrap_or(0);
+        let spare_bytes = spare_before
+            .saturating_sub(claimed_before)
+            .clamp(at_least, at_most);
+        self.space.spare_bytes = Some(spare_bytes);
+        self.space.claimed_bytes -= claimed_before;
+
+        let is_short = spare_bytes == 0;
         if is_short != self.space.is_short {
             self.space.is_short = is_short;
             self.wal.set_frugal(is_short);
