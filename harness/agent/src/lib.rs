@@ -167,6 +167,9 @@ pub struct MessageRule {
     pub kind: Option<Pattern>,
     pub share: f64,
     pub action: MessageAction,
+    /// For [`MessageAction::Delay`].
+    #[serde(default)]
+    pub delay: Duration,
 }
 
 /// The treatment of a matching message.
@@ -175,6 +178,8 @@ pub struct MessageRule {
 pub enum MessageAction {
     /// Deliver it when the fault ends. Later messages of its connection wait behind it.
     Hold,
+    /// Deliver it some time later, or when the fault ends. Later messages of its connection wait behind it.
+    Delay,
     /// Close its connection instead of delivering it.
     Cut,
     /// Leave it out.

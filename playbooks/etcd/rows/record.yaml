@@ -62,3 +62,13 @@ runs:
   - playbook: ../canary/etcd-watch-compaction.yaml
     set: {system.version: "3.6.18"}
     labels: {bug: "18089", system: etcd, version: "3.6.18"}
+
+  - playbook: ../record/etcd-late-answers.yaml
+    set: {system.version: "3.6.8"}
+    labels: {bug: "20418", system: etcd, version: "3.6.8",
+             report: "https://github.com/etcd-io/etcd/issues/20418"}
+    verdict: invalid
+    symptom: "^stale-read:"
+  - playbook: ../record/etcd-late-answers.yaml
+    set: {system.version: "3.6.9"}
+    labels: {bug: "20418", system: etcd, version: "3.6.9"}

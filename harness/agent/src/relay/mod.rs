@@ -3,14 +3,15 @@
 //! iptables redirects them here. The relay splits both directions into messages ([`frames`]) and applies
 //! the active rules to each. It never changes the bytes of a message.
 
+mod backlog;
 mod frames;
 
 use std::io::{ErrorKind, Read, Result, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::thread::{scope, spawn};
-use std::time::Duration;
+use std::thread::{scope, sleep, spawn};
+use std::time::{Duration, Instant};
 
 use crate::{Frame, MessageAction, MessageRule, Source};
 use anyhow::Context;
@@ -18,6 +19,7 @@ use socket2::{SockRef, Socket, Type};
 
 use crate::rules::Rules;
 use crate::triggers::Triggers;
+use backlog::{Backlog, Delay};
 
 /// Marks the relay's own connections, which iptables must not redirect.
 const MARK: u32 = 0x7a12;
@@ -25,6 +27,8 @@ const CONNECTIONS_MAX: usize = 1000;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a message waits for another one to overtake it.
 const REORDER_TIMEOUT: Duration = Duration::from_millis(500);
+/// How often the relay looks whether a delayed message is due.
+const BACKLOG_INTERVAL: Duration = Duration::from_millis(5);
 /// Patterns see this many bytes of a message.
 const MATCHED_BYTES_MAX: usize = 1024;
 
@@ -108,6 +112,7 @@ impl Relay {
             from,
             to,
             postponed: None,
+            backlog: Backlog::default(),
         };
         scope(|threads| {
             threads.spawn(|| direction(client, &server, local, remote).run());
@@ -126,6 +131,7 @@ struct Direction<'a> {
     to: IpAddr,
     /// A message that the next one overtakes.
     postponed: Option<Vec<u8>>,
+    backlog: Backlog,
 }
 
 impl Direction<'_> {
@@ -141,6 +147,8 @@ impl Direction<'_> {
         self.source.set_read_timeout(Some(REORDER_TIMEOUT))?;
         let (mut received, mut buffer) = (Vec::new(), vec![0; 64 << 10]);
         loop {
+            self.send_due()?;
+            self.wait_while(Backlog::is_full)?;
             match self.source.read(&mut buffer) {
                 Ok(0) => break,
                 Ok(length) => received.extend_from_slice(&buffer[..length]),
@@ -156,6 +164,7 @@ impl Direction<'_> {
             received.drain(..done);
         }
         self.send_postponed()?;
+        self.wait_while(|backlog| !backlog.is_empty())?;
         self.sink.write_all(&received)?;
         self.sink.shutdown(Shutdown::Write)
     }
@@ -178,18 +187,27 @@ impl Direction<'_> {
         if let Some(id) = triggers.observe(Source::Message, || vec![text(message)]) {
             triggers.wait_until_removed(&id);
         }
-        match rules.apply(|rule| self.matches(rule, message).then_some(rule.action)) {
-            Some((id, MessageAction::Hold)) => rules.wait_until_removed(&id),
-            Some((_, MessageAction::Cut)) => return Err(ErrorKind::ConnectionReset.into()),
-            Some((_, MessageAction::Drop)) => return Ok(()),
-            Some((_, MessageAction::Repeat)) => self.sink.write_all(message)?,
-            Some((_, MessageAction::Reorder)) if self.postponed.is_none() => {
+        let effect = |rule: &MessageRule| {
+            self.matches(rule, message)
+                .then_some((rule.action, rule.delay))
+        };
+        let Some((id, (action, delay))) = rules.apply(effect) else {
+            self.send(message)?;
+            return self.send_postponed();
+        };
+        match action {
+            MessageAction::Hold => rules.wait_until_removed(&id),
+            MessageAction::Delay => return self.send_later(message, id, delay),
+            MessageAction::Cut => return Err(ErrorKind::ConnectionReset.into()),
+            MessageAction::Drop => return Ok(()),
+            MessageAction::Repeat => self.send(message)?,
+            MessageAction::Reorder if self.postponed.is_none() => {
                 self.postponed = Some(message.to_vec());
                 return Ok(());
             }
-            Some((_, MessageAction::Reorder)) | None => {}
+            MessageAction::Reorder => {}
         }
-        self.sink.write_all(message)?;
+        self.send(message)?;
         self.send_postponed()
     }
 
@@ -203,9 +221,51 @@ impl Direction<'_> {
             && rand::random::<f64>() < rule.share
     }
 
+    /// Sends a message after all that are delayed.
+    fn send(&mut self, message: &[u8]) -> Result<()> {
+        if self.backlog.is_empty() {
+            return self.sink.write_all(message);
+        }
+        self.backlog.push(message, None);
+        Ok(())
+    }
+
     fn send_postponed(&mut self) -> Result<()> {
-        self.sink
-            .write_all(&self.postponed.take().unwrap_or_default())
+        match self.postponed.take() {
+            Some(message) => self.send(&message),
+            None => Ok(()),
+        }
+    }
+
+    fn send_later(&mut self, message: &[u8], rule: String, delay: Duration) -> Result<()> {
+        if self.backlog.is_empty() {
+            self.source.set_read_timeout(Some(BACKLOG_INTERVAL))?;
+        }
+        let until = Instant::now() + delay;
+        self.backlog.push(message, Some(Delay { rule, until }));
+        Ok(())
+    }
+
+    fn send_due(&mut self) -> Result<()> {
+        let rules = &self.relay.rules;
+        let has_ended =
+            |delay: &Delay| delay.until <= Instant::now() || !rules.contains(&delay.rule);
+        while let Some(message) = self.backlog.pop(has_ended) {
+            self.sink.write_all(&message)?;
+            if self.backlog.is_empty() {
+                self.source.set_read_timeout(Some(REORDER_TIMEOUT))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends the delayed messages as they become due, and reads no others meanwhile.
+    fn wait_while(&mut self, condition: impl Fn(&Backlog) -> bool) -> Result<()> {
+        while condition(&self.backlog) {
+            sleep(BACKLOG_INTERVAL);
+            self.send_due()?;
+        }
+        Ok(())
     }
 }
 

@@ -3,6 +3,8 @@
 //! The clients' [gate](ordeal_system::gate) applies it, so no host is changed. Probes and the connections
 //! between nodes are not affected.
 
+use std::time::Duration;
+
 use ordeal_system::gate::Effect;
 use ordeal_yaml::shorthand;
 use ordeal_yaml::units::{Jittered, Share, Span};
@@ -18,7 +20,7 @@ pub(super) const PROPERTIES: Properties = Properties {
     ..Properties::new(Strain::Ordinary)
 };
 
-const DELAY_MAX: Span = Span(std::time::Duration::from_secs(3600));
+const DELAY_MAX: Span = Span(Duration::from_secs(3600));
 
 /// Disturbs the connections between the clients and some nodes. Either an action such as `cut`, or a map
 /// such as `{do: lose-answers, on: leader}`.
@@ -56,20 +58,23 @@ enum ClientAction {
     LoseAnswers,
 }
 
+/// The time of a `do: delay`, of clients or of messages.
+pub(super) fn check_delay(by: Option<Jittered<Span>>) -> Result<Duration, String> {
+    match by {
+        Some(by) if !by.at(-1.0).0.is_zero() && by.at(1.0) <= DELAY_MAX => Ok(by.0),
+        _ => Err(format!(
+            "`delay` needs a time above 0 and up to {DELAY_MAX}, such as `{{do: delay, by: 1s}}`"
+        )),
+    }
+}
+
 impl Client {
     fn effect(&self) -> Result<Effect, String> {
         if self.action != ClientAction::LoseAnswers && (self.share.is_some() || self.silent) {
             return Err("`share` and `silent` are options of `lose-answers`".into());
         }
         match (self.action, self.by) {
-            (ClientAction::Delay, Some(by))
-                if !by.at(-1.0).0.is_zero() && by.at(1.0) <= DELAY_MAX =>
-            {
-                Ok(Effect::Delay(by.0))
-            }
-            (ClientAction::Delay, _) => Err(format!(
-                "`delay` needs a time above 0 and up to {DELAY_MAX}, such as `{{do: delay, by: 1s}}`"
-            )),
+            (ClientAction::Delay, by) => check_delay(by).map(Effect::Delay),
             (_, Some(_)) => Err("`by` is an option of `delay`".into()),
             (ClientAction::Cut, None) => Ok(Effect::Cut),
             (ClientAction::LoseAnswers, None) => Ok(Effect::LoseAnswers {

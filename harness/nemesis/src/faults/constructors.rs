@@ -55,6 +55,19 @@ impl Fault {
             to: Target::All,
             kind: None,
             share: None,
+            by: None,
+        })
+    }
+
+    /// All messages to some nodes arrive late.
+    pub fn delay_messages(to: Target, by: Span) -> Fault {
+        Fault::Message(Message {
+            action: MessageAction::Delay,
+            from: Target::All,
+            to,
+            kind: None,
+            share: None,
+            by: Some(by.into()),
         })
     }
 

@@ -1,16 +1,19 @@
-//! Message: holds, drops, repeats or reorders messages between nodes, or cuts their connections.
+//! Message: holds, delays, drops, repeats or reorders messages between nodes, or cuts their connections.
 //!
 //! A connection passes through the relay of the node that has opened it. That can be either end, so
 //! both senders and receivers get the rule.
 
+use std::time::Duration;
+
 use ordeal_agent::{MessageAction, MessageRule, Rule};
 use ordeal_system::System;
 use ordeal_system::injector::Layer;
-use ordeal_yaml::units::{Jittered, Share};
+use ordeal_yaml::units::{Jittered, Share, Span};
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::client::check_delay;
 use crate::{Action, FaultKind, NemesisError, Plan, Properties, Strain, Target, View, draw};
 
 pub(super) const PROPERTIES: Properties = Properties {
@@ -40,9 +43,16 @@ pub struct Message {
     /// The share of the matching messages that is affected. Defaults to all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) share: Option<Jittered<Share>>,
+    /// For `delay`: how late the messages arrive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) by: Option<Jittered<Span>>,
 }
 
 impl Message {
+    fn delay(&self) -> Duration {
+        self.by.map(|by| by.0).unwrap_or_default()
+    }
+
     fn describe(&self, from: &[String], to: &[String]) -> String {
         let share = self
             .share
@@ -51,6 +61,7 @@ impl Message {
         let kind = self.kind.as_deref().unwrap_or("all");
         let effect = match self.action {
             MessageAction::Hold => "are held",
+            MessageAction::Delay => &format!("arrive {} late", Span(self.delay())),
             MessageAction::Cut => "cut their connection",
             MessageAction::Drop => "are dropped",
             MessageAction::Repeat => "are repeated",
@@ -100,11 +111,22 @@ impl FaultKind for Message {
         Some(Layer::Relay)
     }
 
+    fn check_options(&self) -> Result<(), String> {
+        match self.action {
+            MessageAction::Delay => check_delay(self.by).map(drop),
+            _ if self.by.is_some() => Err("`by` is an option of `delay`".into()),
+            _ => Ok(()),
+        }
+    }
+
     fn check_system(&self, system: &System) -> Result<(), String> {
-        let needs_frames = !matches!(self.action, MessageAction::Hold | MessageAction::Cut);
+        let needs_frames = matches!(
+            self.action,
+            MessageAction::Drop | MessageAction::Repeat | MessageAction::Reorder
+        );
         if system.messages()?.frame.is_none() && needs_frames {
             return Err(
-                "without `messages.frame` in the system file, only `hold` and `cut` are possible"
+                "without `messages.frame` in the system file, only `hold`, `delay` and `cut` are possible"
                     .into(),
             );
         }
@@ -115,6 +137,7 @@ impl FaultKind for Message {
 
     fn draw_sizes(&mut self, rng: &mut dyn Rng) {
         draw(&mut self.share, rng);
+        draw(&mut self.by, rng);
     }
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
@@ -134,6 +157,7 @@ impl FaultKind for Message {
             kind: kind.transpose()?,
             share: self.share.map_or(1.0, |share| share.0),
             action: self.action,
+            delay: self.delay(),
         }));
         let ends = view
             .nodes

@@ -8,6 +8,7 @@ mod crashes;
 mod gaps;
 mod hunt;
 mod leader;
+mod messages;
 mod nemesis;
 mod reported;
 mod restarts;
