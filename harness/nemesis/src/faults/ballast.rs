@@ -19,6 +19,10 @@ pub(super) const PROPERTIES: Properties = Properties {
 
 const BYTES_MAX: usize = 16_000_000;
 const RATE_MAX: f64 = 10_000.0;
+const KEYS_MAX: usize = 1_000_000;
+
+/// With so few, the writes replace each other. They fill the log, but not the store.
+const FEW_KEYS: usize = 4;
 
 /// Sends writes that no model checks, and does not wait for their answers.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -34,6 +38,9 @@ pub struct Ballast {
     pub bytes: usize,
     /// The number of writes, up to 10000/s.
     pub rate: Rate,
+    /// The number of keys that are written in turn, up to 1000000. Defaults to 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    keys: Option<usize>,
 }
 
 fn all() -> Target {
@@ -43,6 +50,10 @@ fn all() -> Target {
 impl Ballast {
     /// The name of its operation in a system file.
     pub const OPERATION: &str = "ballast";
+
+    pub fn keys(&self) -> usize {
+        self.keys.unwrap_or(FEW_KEYS)
+    }
 }
 
 impl FaultKind for Ballast {
@@ -57,6 +68,9 @@ impl FaultKind for Ballast {
     fn check_options(&self) -> Result<(), String> {
         if !(1..=BYTES_MAX).contains(&self.bytes) {
             return Err(format!("expected 1 to {BYTES_MAX} for `bytes`"));
+        }
+        if !(1..=KEYS_MAX).contains(&self.keys()) {
+            return Err(format!("expected 1 to {KEYS_MAX} for `keys`"));
         }
         if self.rate.0 > RATE_MAX {
             return Err(format!("expected at most {RATE_MAX}/s for `rate`"));

@@ -16,9 +16,6 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 /// Each has a connection of its own, and one write in flight.
 const SENDERS_MAX: usize = 128;
 
-/// The writes replace each other, so that the ballast fills the log, but not the store.
-const KEYS: usize = 4;
-
 /// A sender waits at least this long for an answer. Then it closes its connection, and sends its next write.
 const PATIENCE_MIN: Duration = Duration::from_millis(100);
 
@@ -43,7 +40,9 @@ impl Sending {
 
         // Random text, because many systems compress their values.
         let mut random = generator::random(seed, "ballast", 0);
-        let value = Alphanumeric.sample_string(&mut random, ballast.bytes);
+        let value: Arc<str> = Alphanumeric
+            .sample_string(&mut random, ballast.bytes)
+            .into();
 
         // Each sender has one write in a second, until there are too few senders for that.
         let count = (ballast.rate.0.ceil() as usize).clamp(1, SENDERS_MAX);
@@ -54,22 +53,20 @@ impl Sending {
             senders: JoinSet::new(),
             taken: Arc::default(),
         };
-        let writes: Vec<Arc<Invocation>> = (0..KEYS)
-            .map(|key| Invocation {
-                key: Some(format!("ballast-{key}").into()),
-                ..Invocation::new(Ballast::OPERATION, value.clone())
-            })
-            .map(Arc::new)
-            .collect();
+        let keys = ballast.keys();
         for (number, node) in (0..count).zip(nodes.cycle()) {
             let (client, taken) = (Arc::clone(&client), Arc::clone(&sending.taken));
-            let write = Arc::clone(&writes[number % KEYS]);
+            let value = Arc::clone(&value);
             let mut turns = interval_at(start + gap * number as u32, period);
             turns.set_missed_tick_behavior(MissedTickBehavior::Skip);
             sending.senders.spawn(async move {
                 let mut connection = client.connect(number, node);
-                loop {
+                for key in (number..).step_by(count) {
                     turns.tick().await;
+                    let write = Invocation {
+                        key: Some(format!("ballast-{}", key % keys).into()),
+                        ..Invocation::new(Ballast::OPERATION, &*value)
+                    };
                     // It counts until it is refused, because the fault may end before its answer.
                     taken.fetch_add(1, Ordering::Relaxed);
                     let call = connection.call(number as u64, &write);
