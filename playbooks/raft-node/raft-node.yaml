@@ -189,11 +189,13 @@ members:                      # with `force`, because Ordeal judges the quorum i
 
 promises:
   checks: {watch: watch-latest}   # its watchers poll
+  only_if: {append: groups == 1, bank: groups == 1}   # a transaction cannot span groups
   nodes: [1, 3, 5]
   available_within: 10s
   survives_emptied_disk: true
   settings:
     reads: [index, follower, lease]
+    groups: [1, 1, 12]
     sessions, retries: [[false, 0], [true, 3]]
     flags:
       - [--timeout-ms, &timeout {from: 200, to: 5000}]

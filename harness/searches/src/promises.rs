@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use ordeal_playbook::{FaultEntry, Faults, Loaded, Playbook, SystemRef};
 use ordeal_runner::{Plan, placeholders};
 use ordeal_system::System;
@@ -57,6 +57,22 @@ impl Draft {
         self.with(|it| it.faults = Faults(entries))
     }
 
+    /// Leaves out the workloads that the system need not pass with its current parameters.
+    pub(super) fn keep_promised_workloads(&mut self) -> Result<()> {
+        // Whoever plans it learns why these parameters are not supported.
+        let Ok(plan) = self.probe()? else {
+            return Ok(());
+        };
+        let unpromised = &plan.system.unpromised_workloads;
+        let workloads = &mut self.playbook.workloads;
+        workloads.retain(|load| unpromised.iter().all(|it| it != load.kind.name()));
+        ensure!(
+            !workloads.is_empty(),
+            "`promises.only_if` leaves no workload with these parameters"
+        );
+        Ok(())
+    }
+
     fn load(&self) -> Result<Loaded, YamlError> {
         Loaded::of(self.playbook.clone(), "(standard search)".into())
     }
@@ -94,6 +110,10 @@ pub(super) fn workloads(
 ) -> Result<Vec<Load>> {
     let promises = &system.definition.promises;
     let invalid = |key: &str, why: String| source.error(&["promises".into(), key.into()], why);
+    if let Some(program) = promises.only_if.keys().find(|name| is_path(name)) {
+        let why = format!("`{program}` is a program; only built-in workloads can have a condition");
+        return Err(invalid("only_if", why).into());
+    }
     let mut candidates: Vec<(&str, Load)> = standard
         .iter()
         .map(|load| (load.kind.name(), load.clone()))
@@ -149,5 +169,7 @@ pub(super) fn workloads(
             obstacles.remove("register").unwrap_or_default()
         );
     }
-    Ok(chosen)
+    let mut promised = draft.with_workloads(chosen);
+    promised.keep_promised_workloads()?;
+    Ok(promised.playbook.workloads)
 }

@@ -139,6 +139,8 @@ impl Node {
 /// A system definition compiled for a cluster.
 #[derive(Debug)]
 pub struct System {
+    /// Those whose condition in `promises.only_if` is false with these parameters.
+    pub unpromised_workloads: Vec<String>,
     pub definition: Definition,
     /// The parameters, including overrides from the playbook.
     pub parameters: BTreeMap<String, serde_json::Value>,

@@ -84,11 +84,12 @@ impl Subject {
         let is_known = |kind: &&String| {
             promised.workloads.contains(kind) || standard.iter().any(|it| it.kind.name() == *kind)
         };
-        if let Some(kind) = promised.checks.keys().find(|kind| !is_known(kind)) {
+        let in_checks = promised.checks.keys().map(|kind| ("checks", kind));
+        let in_conditions = promised.only_if.keys().map(|kind| ("only_if", kind));
+        let mut named = in_checks.chain(in_conditions);
+        if let Some((key, kind)) = named.find(|(_, kind)| !is_known(kind)) {
             let why = format!("the hunt has no workload `{kind}`; name it in `workloads`");
-            return Err(source
-                .error(&["promises".into(), "checks".into()], why)
-                .into());
+            return Err(source.error(&["promises".into(), key.into()], why).into());
         }
 
         let mut sizes = promised.nodes.clone();

@@ -120,6 +120,7 @@ fn compile_merged(
         }
     }
     let mut system = System {
+        unpromised_workloads: unpromised_workloads(&definition, &strict, &root)?,
         sources: Vec::new(),
         engine: Engine::new(&globals).among(nodes.iter().flat_map(Node::addresses)),
         definition,
@@ -144,6 +145,24 @@ fn compile_merged(
     system.tls = tls(&mut system, &strict, &root.join("tls"))?;
     memory::guard(&source.file, || templates::check(&system, &strict, &root))?;
     Ok(system)
+}
+
+fn unpromised_workloads(
+    definition: &Definition,
+    engine: &Engine,
+    root: &Cursor,
+) -> Result<Vec<String>, YamlError> {
+    let mut unpromised = Vec::new();
+    for (workload, condition) in &definition.promises.only_if {
+        let at = root
+            .join("promises")
+            .join("only_if")
+            .join(workload.as_str());
+        if !at.check(engine.constant(&condition.0))?.is_true() {
+            unpromised.push(workload.clone());
+        }
+    }
+    Ok(unpromised)
 }
 
 /// Renders the templates of `tls` that only depend on the parameters. None if it is switched off.

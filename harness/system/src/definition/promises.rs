@@ -6,6 +6,8 @@ use ordeal_yaml::units::Span;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::Condition;
+
 /// What the system claims. `ordeal hunt --system` and `ordeal sweep --system` test no more than that.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
@@ -19,6 +21,9 @@ pub struct Promises {
     pub nodes: Vec<usize>,
     /// The workloads that it must pass. The default is all those whose operations it defines.
     pub workloads: Vec<String>,
+    /// For a workload, an expression over the parameters. It need not pass that workload if this is false.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub only_if: BTreeMap<String, Condition>,
     /// For a workload, the model that checks it in place of the usual one.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub checks: BTreeMap<String, String>,

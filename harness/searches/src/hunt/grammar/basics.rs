@@ -6,12 +6,12 @@ use ordeal_playbook::{Cast, Cue, FaultEntry, Until, When};
 use ordeal_runner::Plan;
 use ordeal_system::workload::Kind;
 use ordeal_system::{Change, Join};
-use ordeal_yaml::units::{Count, Span};
+use ordeal_yaml::units::{Count, Rate, Span};
 use rand::Rng;
 
-use super::acts::{Act, Sequel};
+use super::acts::{Act, Acts, Sequel};
 use super::templates::{Role, Template};
-use super::{Grammar, Guide, node_names};
+use super::{Grammar, Guide, node_names, sample};
 use crate::hunt::subject::mostly_writing;
 use crate::promises::Draft;
 
@@ -28,6 +28,9 @@ const DAMAGE: (usize, u32) = (2, 4);
 /// This many runs come before the early combinations: one without faults, and one with the harshest.
 const EARLY: usize = 2;
 
+/// The operations in a second under a combination. The processors limit a hunt, and most of their time goes to operations.
+const LIGHT_RATE: Rate = Rate(75.0);
+
 /// A run of acts that each combine several faults.
 struct Combination {
     /// Most of them are races, and so come several times, with other lengths and nodes.
@@ -36,34 +39,51 @@ struct Combination {
     absence: &'static str,
     /// The system must also support faults with these roles.
     needs: &'static [Role],
-    /// It comes before most single faults, because few other runs have it.
-    is_early: bool,
+    load: Demand,
+    place: Place,
 }
 
-static COMBINATIONS: [Combination; 5] = [
+/// What a combination needs of the first workload.
+#[derive(Clone, Copy)]
+enum Demand {
+    /// It only has to show whether the system serves.
+    Light,
+    /// Its operations take part in the race.
+    Full,
+    Writes,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Place {
+    /// Before most single faults, because few other runs have it.
+    Early,
+    Late,
+    /// After these, with each variant of the settings. They decide the timeouts, how reads are served, how large a value
+    /// may be, and how often a snapshot is taken.
+    EachVariant,
+}
+
+static COMBINATIONS: [Combination; 7] = [
     Combination {
         acts: &[Act::Meddling; 5],
         absence: "partition",
         needs: &[Role::Blind],
-        is_early: true,
+        load: Demand::Light,
+        place: Place::Early,
     },
     Combination {
         acts: &[Act::Interrupted; 5],
         absence: "partition",
         needs: &[Role::Burst],
-        is_early: true,
+        load: Demand::Full,
+        place: Place::Early,
     },
     Combination {
         acts: &[Act::Overtaken; 5],
         absence: "pause",
         needs: &[Role::Crash],
-        is_early: false,
-    },
-    Combination {
-        acts: &[Act::LateAnswers; 3],
-        absence: "pause",
-        needs: &[Role::Late],
-        is_early: false,
+        load: Demand::Full,
+        place: Place::Late,
     },
     Combination {
         acts: &[
@@ -73,33 +93,41 @@ static COMBINATIONS: [Combination; 5] = [
         ],
         absence: "partition",
         needs: &[Role::Crash],
-        is_early: false,
+        load: Demand::Light,
+        place: Place::Late,
     },
-];
-
-/// Each variant of the settings has these runs, because it decides how large a value may be, and how often a snapshot is taken.
-static SIZES: [Combination; 2] = [
+    Combination {
+        acts: &[Act::LateAnswers; 6],
+        absence: "pause",
+        needs: &[Role::Late],
+        load: Demand::Full,
+        place: Place::EachVariant,
+    },
     Combination {
         acts: &[Act::LargeWrites],
         absence: "partition",
         needs: &[Role::Narrow, Role::Bulk],
-        is_early: false,
+        load: Demand::Writes,
+        place: Place::EachVariant,
     },
     Combination {
         acts: &[Act::SlowReturn],
         absence: "partition",
-        needs: &[Role::Narrow, Role::Bulk, Role::Crash],
-        is_early: false,
+        needs: &[Role::Narrow, Role::Filling, Role::Crash],
+        load: Demand::Writes,
+        place: Place::EachVariant,
     },
 ];
 
 enum Basic<'a> {
     /// Some faults, one after the other, on the leader and on a follower. The first run has none.
     Faults(usize),
-    Combined(&'static Combination),
     /// Has one of the variants.
-    Size(&'static Combination, &'a Draft),
-    Growth(&'a Plan),
+    Combined(&'static Combination, &'a Draft),
+    /// Has the step that adds a member.
+    Growth(&'a Template),
+    /// Also has one of the variants.
+    InterruptedGrowth(&'a Template, &'a Draft),
     SingleNode,
     Damage(&'a Template),
 }
@@ -128,33 +156,53 @@ impl Grammar {
         let harsh = templates.take_while(|template| template.role != Role::Strain);
         let mild = all.split_off(all.len().min(1 + harsh.count().div_ceil(FAULTS_PER_RUN)));
 
-        let possible = COMBINATIONS.iter().filter(|it| self.supports(it));
-        let (early, late): (Vec<_>, Vec<_>) = possible.partition(|it| it.is_early);
         let position = all.len().min(EARLY);
-        all.splice(position..position, early.into_iter().map(Basic::Combined));
+        all.splice(position..position, self.combinations(Place::Early));
 
         all.extend(self.growth.iter().map(Basic::Growth));
         all.extend(self.crashes_alone().take(1).map(|_| Basic::SingleNode));
         all.extend(self.damages().map(Basic::Damage));
-        all.extend(late.into_iter().map(Basic::Combined));
-        for size in SIZES.iter().filter(|it| self.supports(it)) {
-            all.extend(
-                self.variants
-                    .iter()
-                    .map(|variant| Basic::Size(size, variant)),
-            );
+        all.extend(self.combinations(Place::Late));
+        if let Some(add) = &self.growth
+            && self.has_roles(&[Role::Sluggish, Role::Crash])
+        {
+            let variants = self.variants.iter();
+            all.extend(variants.map(|variant| Basic::InterruptedGrowth(add, variant)));
         }
+        all.extend(self.combinations(Place::EachVariant));
 
         all.extend(mild);
         all
     }
 
+    /// The runs of the combinations with this place that the system supports.
+    fn combinations(&self, place: Place) -> Vec<Basic<'_>> {
+        let variants = match place {
+            Place::Early | Place::Late => &self.variants[..1],
+            Place::EachVariant => &self.variants[..],
+        };
+        let placed = COMBINATIONS.iter().filter(|it| it.place == place);
+        let mut runs = Vec::new();
+        for combination in placed.filter(|it| self.supports(it)) {
+            runs.extend(variants.iter().map(|it| Basic::Combined(combination, it)));
+        }
+        runs
+    }
+
     fn supports(&self, combination: &Combination) -> bool {
-        let usable = &self.sizes[&self.usual_size()];
-        let has_fault = |role: &Role| usable.iter().any(|template| template.role == *role);
         self.usual_size() > 2
             && self.absence_of(combination).is_some()
-            && combination.needs.iter().all(has_fault)
+            && self.has_roles(combination.needs)
+    }
+
+    fn has_roles(&self, roles: &[Role]) -> bool {
+        roles.iter().all(|role| self.plainest(*role).is_some())
+    }
+
+    /// The first fault with a role is its plainest form, such as a kill.
+    fn plainest(&self, role: Role) -> Option<&Template> {
+        let usable = &self.sizes[&self.usual_size()];
+        usable.iter().find(|template| template.role == role)
     }
 
     /// The absence of a combination, or any other if the system's promises leave that kind out.
@@ -177,49 +225,56 @@ impl Grammar {
     ) -> Result<Plan> {
         match self.all_basics()[number] {
             Basic::Faults(index) => self.with_single_faults(index, random),
-            Basic::Combined(combination) => {
-                self.combined(&self.variants[0], combination, guide, random)
+            Basic::Combined(combination, variant) => {
+                self.combined(variant, combination, guide, random)
             }
-            Basic::Size(size, variant) => {
-                let load = mostly_writing(variant.playbook.workloads[0].clone());
-                self.combined(&variant.with_workloads(vec![load]), size, guide, random)
+            Basic::Growth(add) => Ok(self.plain_growth(add)?.plan()?),
+            Basic::InterruptedGrowth(add, variant) => {
+                let names = node_names(self.usual_size(), &self.hosts);
+                let mut acts = self.plain_acts(&names, guide, random);
+                acts.interrupted_growth(add);
+                let entries = acts.entries.into_iter().collect::<Result<_>>()?;
+                let draft = with_first_workload(variant, Demand::Light);
+                Ok(growing(&draft).with_faults(entries).plan()?)
             }
-            Basic::Growth(plan) => Ok(plan.clone()),
             Basic::SingleNode => self.alone(random),
             Basic::Damage(template) => self.damaged(template, number, random),
         }
     }
 
+    /// A writer of acts that has the plainest crash and the plainest traffic.
+    fn plain_acts<'a, R>(
+        &'a self,
+        names: &'a [String],
+        guide: &'a dyn Guide,
+        random: &'a mut R,
+    ) -> Acts<'a, R> {
+        let mut acts = self.acts(names, guide, random);
+        acts.templates.extend(self.plainest(Role::Crash));
+        acts.background = self.plainest(Role::Background);
+        let traffic = Role::TRAFFIC.into_iter();
+        acts.traffic = traffic.filter_map(|role| self.plainest(role)).collect();
+        acts
+    }
+
     /// It has no final restart, which would free a node that is only stuck in memory.
     fn combined(
         &self,
-        draft: &Draft,
+        variant: &Draft,
         combination: &Combination,
         guide: &dyn Guide,
         random: &mut impl Rng,
     ) -> Result<Plan> {
-        let draft = draft.with_name(NAME);
         let names = node_names(self.usual_size(), &self.hosts);
-        let usable = &self.sizes[&self.usual_size()];
-        // The first of each role is its plainest form, such as a kill.
-        let first_of = |role| usable.iter().find(|template| template.role == role);
-
-        let mut acts = self.acts(&names, guide, random);
-        acts.templates = [first_of(Role::Crash), self.absence_of(combination)]
-            .into_iter()
-            .flatten()
-            .collect();
-        acts.background = first_of(Role::Background);
-        acts.traffic = Role::TRAFFIC.into_iter().filter_map(first_of).collect();
+        let mut acts = self.plain_acts(&names, guide, random);
+        acts.templates.extend(self.absence_of(combination));
         for act in combination.acts {
             acts.play(*act);
         }
         let entries = acts.entries.into_iter().collect::<Result<_>>()?;
-        let workloads = draft.playbook.workloads[..1].to_vec();
-        Ok(draft
-            .with_workloads(workloads)
-            .with_faults(entries)
-            .plan()?)
+
+        let draft = with_first_workload(variant, combination.load).with_name(NAME);
+        Ok(draft.with_faults(entries).plan()?)
     }
 
     fn crashes_alone(&self) -> impl Iterator<Item = &Template> {
@@ -298,25 +353,26 @@ impl Grammar {
         (1 + self.basic_templates().len().div_ceil(FAULTS_PER_RUN)).max(self.variants.len())
     }
 
-    /// A node joins that no member has heard of. In all other runs, each node is a founder.
-    pub(super) fn plan_growth(&self) -> Result<Option<Plan>> {
-        let nodes = self.usual_size();
-        if self.sizes[&nodes]
-            .iter()
-            .all(|it| it.kind() != "membership")
-        {
+    /// The step by which a node joins that no member has heard of, if the system can grow. In all other runs, each node is
+    /// a founder.
+    pub(super) fn find_growth(&self) -> Result<Option<Template>> {
+        let usable = &self.sizes[&self.usual_size()];
+        if usable.iter().all(|it| it.kind() != "membership") {
             return Ok(None);
         }
-        let mut draft = self.variants[0].with_name(NAME);
-        draft.playbook.founders = Some(nodes - 1);
         for join in [Join::VoteAtOnce, Join::SyncFirst] {
-            let add = Fault::membership(Change::Add, None, join);
-            let entry = FaultEntry::new(add, When::after_recovery());
-            if let Ok(plan) = draft.with_faults(vec![entry]).probe()? {
-                return Ok(Some(plan));
+            let fault = Fault::membership(Change::Add, None, join);
+            let add = Template::new(Role::Step, serde_json::to_value(fault)?);
+            if self.plain_growth(&add)?.probe()?.is_ok() {
+                return Ok(Some(add));
             }
         }
         Ok(None)
+    }
+
+    fn plain_growth(&self, add: &Template) -> Result<Draft> {
+        let entries = sample(add, &node_names(self.usual_size(), &self.hosts))?;
+        Ok(growing(&self.variants[0]).with_faults(entries))
     }
 
     fn with_single_faults(&self, number: usize, random: &mut impl Rng) -> Result<Plan> {
@@ -369,4 +425,23 @@ impl Grammar {
             .with_faults(entries)
             .plan()?)
     }
+}
+
+fn with_first_workload(variant: &Draft, demand: Demand) -> Draft {
+    let mut load = variant.playbook.workloads[0].clone();
+    match demand {
+        Demand::Light if load.rate.is_none_or(|rate| rate.0 > LIGHT_RATE.0) => {
+            load.rate = Some(LIGHT_RATE);
+        }
+        Demand::Light | Demand::Full => {}
+        Demand::Writes => load = mostly_writing(load),
+    }
+    variant.with_workloads(vec![load])
+}
+
+/// A basic run whose last node is no founder.
+fn growing(variant: &Draft) -> Draft {
+    let mut draft = variant.with_name(NAME);
+    draft.playbook.founders = Some(draft.playbook.nodes - 1);
+    draft
 }

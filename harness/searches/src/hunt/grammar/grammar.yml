@@ -11,9 +11,12 @@
 #   step        is over once it is done; the steps of `undo` follow it
 #   burst       is traffic that a node gets as it goes
 #   blind       is a request that concerns a node that is away
-#   late        holds up the messages to a leader that is about to go
+#   late        delays the messages to a leader that is about to go; its act sets the time
+#   distant     slows a node's links, so that some requests are always on their way
+#   sluggish    slows the disks, so that a strike can land between the steps of a change of members
 #   narrow      leaves links that have room for the workloads, and take seconds for a large value
 #   bulk        is large values; its act sets their rate
+#   filling     makes the store grow, with values so small that no limit of a system refuses them
 faults:
   - {role: crash, weight: 8, fault: {kill: NODES}}
   - {role: crash, weight: 2, fault: {stop: NODES}}
@@ -32,7 +35,9 @@ faults:
   - {role: strain, weight: 0.3, fault: {corrupt: {on: NODES, share: {from: 1, to: 20, unit: "%"}}}}
   - {role: strain, weight: 0.5, fault: {rate: {on: NODES, kbit: {from: 32, to: 4096}}}}
   - {role: strain, weight: 2, fault: {message: {do: {any: [hold, hold, cut]}, from: NODES}}}
-  - {role: late, weight: 1, fault: {message: {do: hold, from: all, to: NODES}}}
+  - {role: late, weight: 1, fault: {message: {do: delay, by: 1s, from: all, to: NODES}}}
+  - {role: distant, weight: 1, fault: {delay: {on: NODES, by: {from: 30, to: 100, unit: ms}}}}
+  - {role: sluggish, weight: 1, fault: {disk: {on: NODES, stall-fsync: 150ms}}}
   - role: strain
     weight: 2
     fault:
@@ -52,6 +57,7 @@ faults:
   - {role: burst, weight: 1, fault: {ballast: {on: NODES, bytes: {from: 1, to: 200}, rate: {from: 500, to: 1500}}}}
   - {role: narrow, weight: 1, fault: {rate: {on: NODES, kbit: 4000}}}
   - {role: bulk, weight: 1, fault: {ballast: {on: NODES, bytes: {from: 400000, to: 600000}, rate: 4}}}
+  - {role: filling, weight: 1, fault: {ballast: {on: NODES, bytes: 1500, rate: 400, keys: 1000}}}
   - {role: blind, weight: 1, fault: {membership: {do: transfer, on: NODES, unsafely: true}}}
   - role: error
     weight: 6

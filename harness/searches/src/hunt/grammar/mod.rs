@@ -130,8 +130,8 @@ pub(crate) struct Grammar {
     ready_within: Duration,
     /// See [`Subject::hosts`].
     hosts: Vec<String>,
-    /// The basic run in which the cluster grows, if the system can.
-    growth: Option<Plan>,
+    /// The step by which the cluster grows, if the system can.
+    growth: Option<Template>,
 }
 
 /// The keys of a workload that a run draws.
@@ -203,7 +203,7 @@ impl Grammar {
             .find(|it| **it >= 3)
             .or(sizes.keys().last())
             .expect("there is a size");
-        let variants = settings.variants(subject).into_iter().map(|mut draft| {
+        let variants = settings.variants(subject)?.into_iter().map(|mut draft| {
             draft.playbook.nodes = *usual;
             draft.playbook.time = Time {
                 before: Span::seconds(1),
@@ -231,7 +231,7 @@ impl Grammar {
             hosts: subject.hosts.clone(),
             growth: None,
         };
-        grammar.growth = grammar.plan_growth()?;
+        grammar.growth = grammar.find_growth()?;
         Ok((grammar, dropped))
     }
 
@@ -286,7 +286,7 @@ impl Grammar {
         let nodes = self.size(order.number);
         let mut draft = self.draft.with_nodes(nodes);
         draft.seed = random.random::<u32>().into();
-        self.settings.draw(&mut draft, random);
+        self.settings.draw(&mut draft, random)?;
         let is_rush = random.random_bool(if self.has_level && nodes == 1 {
             RUSH_WITH_LEVEL
         } else {
@@ -396,7 +396,7 @@ impl Grammar {
 
     /// The first workload is the most basic one, and takes part in most runs.
     fn workloads(&self, draft: &Draft, is_rush: bool, random: &mut impl Rng) -> Result<Vec<Load>> {
-        let mut loads = self.draft.playbook.workloads.clone();
+        let mut loads = draft.playbook.workloads.clone();
         let kept = usize::from(random.random_bool(0.6));
         loads[kept..].shuffle(random);
         if is_rush && self.has_level {

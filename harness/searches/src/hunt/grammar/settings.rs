@@ -59,7 +59,7 @@ impl Settings {
 
     /// Playbooks that together have each listed value. The first has low values from the ranges, and the parameters of
     /// a sweep, because these make snapshots and the like frequent.
-    pub(super) fn variants(&self, subject: &Subject) -> Vec<Draft> {
+    pub(super) fn variants(&self, subject: &Subject) -> Result<Vec<Draft>> {
         let listed = self
             .0
             .values()
@@ -93,13 +93,17 @@ impl Settings {
             seen.push(with.clone());
             is_new
         });
-        variants
+        for variant in &mut variants {
+            variant.keep_promised_workloads()?;
+        }
+        Ok(variants)
     }
 
-    pub(super) fn draw(&self, draft: &mut Draft, random: &mut impl Rng) {
+    pub(super) fn draw(&self, draft: &mut Draft, random: &mut impl Rng) -> Result<()> {
         for (key, values) in &self.0 {
             set(draft, key, shape::draw(values, random));
         }
+        draft.keep_promised_workloads()
     }
 }
 

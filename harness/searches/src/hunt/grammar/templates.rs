@@ -60,20 +60,26 @@ pub(super) enum Role {
     Burst,
     Blind,
     Late,
+    Distant,
+    Sluggish,
     Narrow,
     Bulk,
+    Filling,
     /// From `promises.faults`. It keeps its target, and nothing overlaps with it.
     Own,
 }
 
 impl Role {
-    /// These are no faults by themselves. Each makes an absence worse, in an act of its own.
-    pub(super) const TRAFFIC: [Role; 5] = [
+    /// These are no faults by themselves. Each makes another one worse, in an act of its own.
+    pub(super) const TRAFFIC: [Role; 8] = [
         Role::Burst,
         Role::Blind,
         Role::Late,
+        Role::Distant,
+        Role::Sluggish,
         Role::Narrow,
         Role::Bulk,
+        Role::Filling,
     ];
 }
 

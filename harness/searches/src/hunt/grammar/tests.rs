@@ -390,3 +390,45 @@ fn a_crashed_node_sometimes_returns_into_a_partition() {
             && pair[1].when.from == Some(Cue::BeforeHeal)
     }));
 }
+
+#[test]
+fn settings_leave_out_the_workloads_that_are_not_promised_with_them() {
+    let has_bank = |plan: &Plan| {
+        let mut loads = plan.loaded.playbook.workloads.iter();
+        loads.any(|load| load.kind.name() == "bank")
+    };
+    let varied = grammar("raft-node", &[]);
+    let mut plans: Vec<Plan> = varied
+        .variants
+        .iter()
+        .map(|it| it.plan().unwrap())
+        .collect();
+    let drawn = episodes(&varied, &Reach::default(), 30);
+    plans.extend(drawn.into_iter().map(|(plan, _)| plan));
+    let fixed = grammar("raft-node", &[("groups", "3")]);
+    plans.push(fixed.variants[0].plan().unwrap());
+
+    let is_sharded = |plan: &&Plan| plan.system.definition.is_sharded();
+    assert!(plans.iter().filter(is_sharded).count() > 3);
+    assert!(!plans.iter().filter(is_sharded).any(has_bank));
+    assert!(plans.iter().any(has_bank));
+}
+
+#[test]
+fn each_variant_of_the_settings_has_its_founders_crash_in_the_middle_of_an_addition() {
+    let grammar = grammar("raft-node", &[]);
+    let mut interrupted = 0;
+    for number in 0..grammar.basics() {
+        let mut random = ordeal_system::generator::random(1, "test", number as u64);
+        let plan = grammar.basic(number, &Reach::default(), &mut random);
+        let playbook = plan.unwrap().loaded.playbook;
+        if let (Some(2), [_, add, crash]) = (playbook.founders, &playbook.faults[..]) {
+            assert_eq!(add.when.from, Some(Cue::BeforePrevious));
+            assert_eq!(crash.when.from, Some(Cue::Previous));
+            let founders = Target::Names(vec!["n1".into(), "n2".into()]);
+            assert_eq!(crash.fault, Fault::kill(founders));
+            interrupted += 1;
+        }
+    }
+    assert_eq!(interrupted, grammar.variants.len());
+}

@@ -18,6 +18,12 @@ use crate::promises::{Draft, Probed, Unsupported};
 /// Writes count as failed when they time out, so an outage shows this much later.
 const PROOF_OF_OUTAGE: Duration = Duration::from_secs(8);
 
+/// The rates of the first workload, of the watchers, and of any other. A strike waits for its step, and so needs little
+/// traffic. More would take the processors from other labs.
+const WRITE_RATE: Rate = Rate(50.0);
+const WATCH_RATE: Rate = Rate(25.0);
+const OTHER_RATE: Rate = Rate(10.0);
+
 /// The faults that go with the strikes of a system.
 #[derive(Default)]
 pub(super) struct Playbooks {
@@ -90,12 +96,12 @@ impl Playbooks {
         loads.extend(watches);
         loads.extend(others.into_iter().cycle().nth(number));
         let loads = loads.into_iter().enumerate().map(|(at, mut load)| {
-            load.rate = Some(Rate(if at == 0 { 90.0 } else { 20.0 }));
+            load.rate = Some(if at == 0 { WRITE_RATE } else { OTHER_RATE });
             if load.kind == Kind::WATCH {
                 load.clients = Count::per_node(6);
                 load.readers = Some(Count::per_node(4));
                 load.keys = Some(4);
-                load.rate = Some(Rate(50.0));
+                load.rate = Some(WATCH_RATE);
                 // A compaction would end the watches on a node that lags.
                 load.with_mix(&[("write", 20), ("watch", 1)])
             } else {

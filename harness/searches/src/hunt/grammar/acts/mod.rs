@@ -1,11 +1,12 @@
 //! The faults of an episode. They come in *acts*, and each act begins when the system has recovered from the
 //! one before.
 //!
-//! An act is one fault, a lasting one during which others strike, the same fault again and again, a storm, a change of
+//! An act is one fault, a lasting one during which others strike, the same fault again and again, a storm, a [change](changes) of
 //! members and its way back, a fault that waits for a situation together with those that bring the situation about, an
 //! absence that [traffic] makes worse, a strike with its [sequel](sequels), or a transfer of some [size].
 
 mod aimed;
+mod changes;
 mod overlapping;
 mod sequels;
 mod size;
@@ -24,7 +25,7 @@ use serde_json::Value;
 use super::moments::Calls;
 use super::shape::magnitude;
 use super::templates::{Role, Situation, Template};
-use super::{Aim, Guide, MEMBERS};
+use super::{Aim, Guide};
 pub(super) use sequels::Sequel;
 
 /// The time for the acts of an episode, or this number of recoveries if that is longer.
@@ -36,9 +37,6 @@ const LASTS: (f64, f64) = (0.05, 15.0);
 /// A recovery is a start, an election and a catch-up. An act may have the pace of one of these parts, but its unit is
 /// not made shorter than this, in seconds.
 const PARTS: (f64, f64) = (3.0, 1.0);
-
-/// The share of the strikes on one node during a change of members that have a [sequel](sequels).
-const SEQUEL_IN_CHANGE: f64 = 0.5;
 
 const DOWN: [Role; 2] = [Role::Crash, Role::Absence];
 
@@ -313,40 +311,6 @@ impl<'a, R: Rng> Acts<'a, R> {
         let when = When::after_previous(millis(delay));
         self.add(crash, &Target::All, LASTS.0, when);
         Some(delay)
-    }
-
-    /// The members change, and change back. Often a node is absent from before a step, or is struck during it.
-    /// Each configuration on the way must survive a fault too.
-    fn changed(&mut self, template: &Template) -> f64 {
-        let (target, mut seconds) = (self.target(template), 0.0);
-        for (number, step) in template.steps().enumerate() {
-            if let Some(fault) = self.template(&DOWN).filter(|_| number > 0) {
-                seconds += self.recovery() + self.alone(fault);
-            }
-            let strike = self.template(&DOWN).map(|it| (it, self.target(it)));
-            let mut when = When::after_recovery();
-            let order = self.random.random_range(0..4);
-            // Without a majority, nothing can change.
-            if let Some(absence) = self.absence().filter(|_| order == 0 && self.nodes > 3) {
-                let (node, lasts) = (self.node(), self.time(3.0, 8.0));
-                self.add(absence, &node, lasts, when);
-                when = When::after_previous(millis(lasts / 3.0));
-                seconds += lasts;
-            }
-            self.add(&step, &target, 0.0, when);
-            if let Some((strike, on)) = strike.filter(|_| order > 0) {
-                let (delay, lasts) = (self.time(0.02, 1.5), self.length(strike, &on));
-                let when = When::after_previous(millis(delay));
-                self.add(strike, &on, lasts, when);
-                self.aim(MEMBERS, true);
-                seconds += delay + lasts;
-                if on.names().len() == 1 && self.random.random_bool(SEQUEL_IN_CHANGE) {
-                    seconds += self.any_sequel(&on, lasts);
-                }
-            }
-            seconds += self.recovery();
-        }
-        seconds
     }
 
     /// A fault that can strike while another lasts.

@@ -1,12 +1,13 @@
 //! What follows a strike. A node that has just returned has the least margin: it knows only its own disk, and nobody has
 //! corrected it yet.
 
-use ordeal_nemesis::Target;
-use ordeal_playbook::{Cast, Cue, When};
+use ordeal_nemesis::{Fault, Target};
+use ordeal_playbook::{Cast, Cue, FaultEntry, When};
+use rand::Rng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, RngExt};
 
 use super::super::OVERLAP;
+use super::super::shape::magnitude;
 use super::super::templates::Role;
 use super::{Acts, DOWN, LASTS, millis, with_new_parts};
 
@@ -25,6 +26,14 @@ const SEQUELS: [Sequel; 3] = [
     Sequel::LeaderGoes,
     Sequel::VictimLeads,
 ];
+
+/// The fewest and the most seconds for which a leader goes on without answers. That is long enough for requests to be
+/// repeated, and mostly too short for it to resign.
+const UNANSWERED: (f64, f64) = (0.3, 0.9);
+
+/// The seconds until the messages under a new delay are on their way, and that a node needs to take up its work again.
+const SETTLING: f64 = 0.5;
+const WAKING: f64 = 0.1;
 
 impl<R: Rng> Acts<'_, R> {
     /// One node is struck, and something else happens before it has recovered.
@@ -86,19 +95,31 @@ impl<R: Rng> Acts<'_, R> {
         Some(self.recovery())
     }
 
-    /// The answers to a leader's messages are held up, and it is away while the others elect a new one. It gets them as it
-    /// returns, when they seem to confirm what is no longer true.
+    /// The messages to a leader are held up, and it is away while the others elect a new one. It gets them as it returns, at
+    /// the pace at which they were sent. So it lives in the past for a moment, while its clients ask about the present.
     pub(super) fn late_answers(&mut self) -> Option<f64> {
-        let hold = self.of_traffic(Role::Late)?;
-        let (absence, leader) = (self.template(&[Role::Absence])?, self.leader());
-        let (lead, away) = (self.time(0.1, 0.8), self.time(2.0, 5.0));
+        self.of_traffic(Role::Late)?;
+        let absence = self.template(&[Role::Absence])?;
+        let leader = Target::node(Cast::LEADER);
+        let unanswered = magnitude(UNANSWERED.0, UNANSWERED.1, self.random);
+        let away = self.time(2.0, 3.0);
 
-        // They may wait for it, or arrive when it has already begun new work.
-        let release = away * self.random.random_range(0.9..1.1);
-        self.add(hold, &leader, lead + release, When::after_recovery());
-        self.add(absence, &leader, away, When::after_previous(millis(lead)));
+        let mut when = with_new_parts();
+        if let Some(distant) = self.of_traffic(Role::Distant) {
+            self.add(distant, &leader, SETTLING + unanswered, when);
+            when = When::after_previous(millis(SETTLING));
+        }
+
+        let late = unanswered + away + WAKING;
+        let lasts = late + unanswered + SETTLING;
+        let delay = Fault::delay_messages(leader.clone(), millis(late));
+        let delay = FaultEntry::new(delay, when.lasting(millis(lasts)));
+        self.entries.push(Ok(delay));
+
+        let when = When::after_previous(millis(unanswered));
+        self.add(absence, &leader, away, when);
         self.aim(OVERLAP, true);
-        Some(lead + away.max(release))
+        Some(SETTLING + lasts)
     }
 
     /// A leader is away while its successor is replaced too, and is slow as it returns. It then has the messages of several terms

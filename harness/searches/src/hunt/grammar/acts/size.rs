@@ -15,7 +15,7 @@ const WRITES: f64 = 4.0;
 const LINK_SHARE: f64 = 0.45;
 
 /// The seconds for which a store is filled.
-const FILLING: f64 = 0.9;
+const FILLING: f64 = 2.5;
 
 /// A node misses this many writes, so that the others drop their log. It is away for at most this many seconds.
 const MISSED_WRITES: u64 = 1100;
@@ -74,12 +74,12 @@ impl<R: Rng> Acts<'_, R> {
     /// follower has caught up, or has had all the time that the system may take.
     pub(super) fn slow_return(&mut self) -> Option<f64> {
         let narrow = self.of_traffic(Role::Narrow)?;
-        let bulk = self.of_traffic(Role::Bulk)?;
+        let filling = self.of_traffic(Role::Filling)?;
         // A node that is only cut off gets some of what it has missed from the buffers of its connections.
         let crash = self.template(&[Role::Crash])?;
 
         let leader = self.leader();
-        self.add(bulk, &leader, FILLING, When::after_recovery());
+        self.add(filling, &leader, FILLING, When::after_recovery());
 
         let missing = When {
             until: Some(Until::Writes(MISSED_WRITES)),
