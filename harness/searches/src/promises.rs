@@ -169,7 +169,7 @@ pub(super) fn workloads(
             obstacles.remove("register").unwrap_or_default()
         );
     }
-    let mut promised = draft.with_workloads(chosen);
-    promised.keep_promised_workloads()?;
-    Ok(promised.playbook.workloads)
+    let mut narrowed = draft.with_workloads(chosen);
+    narrowed.keep_promised_workloads()?;
+    Ok(narrowed.playbook.workloads)
 }
