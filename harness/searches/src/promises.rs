@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, bail};
 use ordeal_playbook::{FaultEntry, Faults, Loaded, Playbook, SystemRef};
 use ordeal_runner::{Plan, placeholders};
 use ordeal_system::System;
@@ -63,13 +63,21 @@ impl Draft {
         let Ok(plan) = self.probe()? else {
             return Ok(());
         };
-        let unpromised = &plan.system.unpromised_workloads;
-        let workloads = &mut self.playbook.workloads;
-        workloads.retain(|load| unpromised.iter().all(|it| it != load.kind.name()));
-        ensure!(
-            !workloads.is_empty(),
-            "`promises.only_if` leaves no workload with these parameters"
-        );
+        let system = &plan.system;
+        let is_promised = |load: &Load| {
+            let mut unpromised = system.unpromised_workloads.iter();
+            unpromised.all(|kind| kind != load.kind.name())
+        };
+        if !self.playbook.workloads.iter().any(is_promised) {
+            let kind = self.playbook.workloads[0].kind.name();
+            let condition = &system.definition.promises.only_if[kind].0;
+            let parameters = serde_json::to_string(&self.playbook.system.with)?;
+            let why = format!(
+                "no workload is left with the parameters {parameters}: `{kind}` needs `{condition}`"
+            );
+            return Err(system.error_at(&["promises", "only_if"], why).into());
+        }
+        self.playbook.workloads.retain(is_promised);
         Ok(())
     }
 

@@ -75,7 +75,7 @@ impl Client {
         }
         match (self.action, self.by) {
             (ClientAction::Delay, by) => check_delay(by).map(Effect::Delay),
-            (_, Some(_)) => Err("`by` is an option of `delay`".into()),
+            (_, Some(_)) => Err("`by` is an option of `do: delay`".into()),
             (ClientAction::Cut, None) => Ok(Effect::Cut),
             (ClientAction::LoseAnswers, None) => Ok(Effect::LoseAnswers {
                 share: self.share.map_or(1.0, |share| share.0),

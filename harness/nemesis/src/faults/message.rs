@@ -114,7 +114,7 @@ impl FaultKind for Message {
     fn check_options(&self) -> Result<(), String> {
         match self.action {
             MessageAction::Delay => check_delay(self.by).map(drop),
-            _ if self.by.is_some() => Err("`by` is an option of `delay`".into()),
+            _ if self.by.is_some() => Err("`by` is an option of `do: delay`".into()),
             _ => Ok(()),
         }
     }

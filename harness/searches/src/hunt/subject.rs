@@ -9,7 +9,7 @@ use ordeal_launch::launcher::Place;
 use ordeal_playbook::system_parameters;
 use ordeal_system::System;
 use ordeal_system::workload::{self, Load};
-use ordeal_yaml::source::{Source, from_json};
+use ordeal_yaml::source::{Source, from_json, nearest};
 use ordeal_yaml::units::Count;
 
 use crate::promises::{self, Draft};
@@ -88,7 +88,12 @@ impl Subject {
         let in_conditions = promised.only_if.keys().map(|kind| ("only_if", kind));
         let mut named = in_checks.chain(in_conditions);
         if let Some((key, kind)) = named.find(|(_, kind)| !is_known(kind)) {
-            let why = format!("the hunt has no workload `{kind}`; name it in `workloads`");
+            let kinds = standard.iter().map(|load| load.kind.name());
+            let hint = match nearest(kind, kinds) {
+                Some(near) => format!("did you mean `{near}`?"),
+                None => "name it in `workloads`".into(),
+            };
+            let why = format!("the hunt has no workload `{kind}`; {hint}");
             return Err(source.error(&["promises".into(), key.into()], why).into());
         }
 

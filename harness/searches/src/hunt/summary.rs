@@ -325,6 +325,12 @@ impl fmt::Display for Summary {
                 many(unknown, "run")
             )?;
         }
+        for run in &self.cut_short {
+            writeln!(
+                f,
+                "cut short: {run} had no verdict when the time was over; give the hunt more `--overtime`"
+            )?;
+        }
         for state in &self.unconfirmed {
             writeln!(f, "unconfirmed: {state}")?;
         }

@@ -348,3 +348,16 @@ fn a_run_that_cannot_be_read_keeps_its_hunt_from_being_green() {
     assert!(summary.findings.is_empty() && summary.gaps[0].is_decisive());
     assert_says(&summary, &["could not use the run", "cannot parse"]);
 }
+
+#[test]
+fn a_run_that_was_cut_short_is_named_because_it_decides_the_exit_code() {
+    let mut summary = Summary {
+        has_swept: true,
+        ..Summary::default()
+    };
+    assert_eq!(summary.exit(), Exit::Valid);
+
+    summary.cut_short.push("the-last-run".into());
+    assert_eq!(summary.exit(), Exit::Unknown);
+    assert!(summary.to_string().contains("cut short: the-last-run"));
+}

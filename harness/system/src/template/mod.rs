@@ -199,10 +199,11 @@ impl Engine {
         let Some(name) = used.iter().find(|name| !known.contains(&name.as_str())) else {
             return Ok(());
         };
-        let hint = nearest(name, known.into_iter()).map_or_else(
-            || format!("expected one of {}", names.join(", ")),
-            |near| format!("did you mean `{near}`?"),
-        );
+        let hint = match nearest(name, known.into_iter()) {
+            Some(near) => format!("did you mean `{near}`?"),
+            None if names.is_empty() => "expected a parameter, or a text in quotes".into(),
+            None => format!("expected one of {}", names.join(", ")),
+        };
         Err(format!("unknown variable `{name}`; {hint}"))
     }
 }

@@ -432,3 +432,30 @@ fn each_variant_of_the_settings_has_its_founders_crash_in_the_middle_of_an_addit
     }
     assert_eq!(interrupted, grammar.variants.len());
 }
+
+#[test]
+fn a_mistake_in_the_condition_of_a_workload_names_its_cause() {
+    for (promises, message) in [
+        ("{only_if: {bnak: groups == 1}}", "did you mean `bank`?"),
+        ("{only_if: {set: reads == lease}}", "or a text in quotes"),
+        (
+            "{only_if: {./mine.py: true}, workloads: [./mine.py]}",
+            "is a program",
+        ),
+        (
+            "{only_if: {bank: groups == 9}, workloads: [bank]}",
+            "`bank` needs `groups == 9`",
+        ),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let source = Source {
+            file: folder.path().join("mine.yaml"),
+            text: format!("extends: raft-node\nname: mine\npromises: {promises}\n"),
+        };
+        std::fs::write(&source.file, &source.text).unwrap();
+        let Err(error) = Subject::of(source, &BTreeMap::new(), 1) else {
+            panic!("{promises} is accepted");
+        };
+        assert!(format!("{error:#}").contains(message), "{error:#}");
+    }
+}

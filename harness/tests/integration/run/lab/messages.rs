@@ -61,7 +61,7 @@ fn only_a_delay_has_a_time() {
     for (mistake, message) in [
         ("do: delay", "`delay` needs a time above 0"),
         ("do: delay, by: 0s", "`delay` needs a time above 0"),
-        ("do: hold, by: 1s", "`by` is an option of `delay`"),
+        ("do: hold, by: 1s", "`by` is an option of `do: delay`"),
     ] {
         let playbook = PLAYBOOK.replace("do: delay, by: 300ms", mistake);
         assert_contains(&lab.run(&playbook).exits(64).stderr, &[message]);
