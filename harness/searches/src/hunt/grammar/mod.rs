@@ -174,7 +174,9 @@ impl Grammar {
         let (mut sizes, mut dropped) = (BTreeMap::new(), Vec::new());
         for &nodes in subject.sizes.iter().filter(|it| **it > 0) {
             let (mut usable, draft) = (Vec::new(), subject.draft.with_nodes(nodes));
-            for template in &templates.faults {
+            // Only the acts of a cluster have traffic.
+            let has_an_act = |it: &&Template| nodes > 1 || !Role::TRAFFIC.contains(&it.role);
+            for template in templates.faults.iter().filter(has_an_act) {
                 let exception = promises
                     .exception(template.kind())
                     .filter(|_| template.role != Role::Own);

@@ -408,9 +408,9 @@ fn settings_leave_out_the_workloads_that_are_not_promised_with_them() {
     let fixed = grammar("raft-node", &[("groups", "3")]);
     plans.push(fixed.variants[0].plan().unwrap());
 
-    let is_sharded = |plan: &&Plan| plan.system.definition.is_sharded();
-    assert!(plans.iter().filter(is_sharded).count() > 3);
-    assert!(!plans.iter().filter(is_sharded).any(has_bank));
+    let has_groups = |plan: &&Plan| plan.system.definition.groups.is_some();
+    assert!(plans.iter().filter(has_groups).count() > 3);
+    assert!(!plans.iter().filter(has_groups).any(has_bank));
     assert!(plans.iter().any(has_bank));
 }
 
