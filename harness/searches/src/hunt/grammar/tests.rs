@@ -221,7 +221,7 @@ fn times_and_situations_follow_what_earlier_episodes_have_shown() {
 #[test]
 fn a_walk_crashes_a_recovering_node_at_one_call_after_another() {
     let guide = Fixed(Duration::from_secs(1));
-    let drawn = episodes(&grammar("etcd", &[]), &guide, 20);
+    let drawn = episodes(&grammar("etcd", &[]), &guide, 150);
     let has_walk = |plan: &Plan| {
         let entries = json!(plan.loaded.playbook.faults);
         let entries = entries.as_array().unwrap().windows(4);
