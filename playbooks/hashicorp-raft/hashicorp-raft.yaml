@@ -83,6 +83,10 @@ chores:
 # Known failures of 1.7.3: a leader refuses all writes with "leadership transfer in progress", as in
 # https://github.com/hashicorp/raft/issues/696, and a member keeps installing snapshots, as in https://github.com/hashicorp/raft/issues/697
 # A known failure of 1.1.2 and 1.7.3: after a pause, a term goes back, as in https://github.com/hashicorp/raft/issues/695
+# Known failures of 1.7.3 in a node's first start:
+# - A crash in the first write to raft.db leaves "file size too small", like https://github.com/etcd-io/bbolt/issues/567
+# - BootstrapCluster stores the term, and then the members. After a crash in between, it refuses to run again, and a
+#   single node has "no known peers" for good.
 promises:
   available_within: 30s
   with: {snapshot_entries: 100}
