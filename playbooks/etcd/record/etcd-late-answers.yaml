@@ -13,9 +13,27 @@ faults_at_once: 3
 faults:
   # On slow links, a follower's read is pending at the leader most of the time.
   - &distant {delay: {on: the-leader, by: 60ms}, from: recovery, recast: true, for: 1200ms}
-  - &late {message: {do: delay, by: 3400ms, from: all, to: the-leader}, from: previous, at: 500ms, for: 4600ms}
+  - &late {message: {do: delay, by: 3500ms, from: all, to: the-leader}, from: previous, at: 500ms, for: 4700ms}
   # A follower repeats its request after 500 ms.
   - &away {pause: the-leader, from: previous, at: 700ms, for: 2600ms}
+  - *distant
+  - *late
+  - *away
+  - *distant
+  - *late
+  - *away
+  - *distant
+  - *late
+  - *away
+  - *distant
+  - *late
+  - *away
+  - *distant
+  - *late
+  - *away
+  - *distant
+  - *late
+  - *away
   - *distant
   - *late
   - *away

@@ -97,7 +97,7 @@ static COMBINATIONS: [Combination; 7] = [
         place: Place::Late,
     },
     Combination {
-        acts: &[Act::LateAnswers; 6],
+        acts: &[Act::LateAnswers; 9],
         absence: "pause",
         needs: &[Role::Late],
         load: Demand::Full,

@@ -29,11 +29,11 @@ const SEQUELS: [Sequel; 3] = [
 
 /// The fewest and the most seconds for which a leader goes on without answers. That is long enough for requests to be
 /// repeated, and mostly too short for it to resign.
-const UNANSWERED: (f64, f64) = (0.3, 0.9);
+const UNANSWERED: (f64, f64) = (0.45, 0.85);
 
 /// The seconds until the messages under a new delay are on their way, and that a node needs to take up its work again.
 const SETTLING: f64 = 0.5;
-const WAKING: f64 = 0.1;
+const WAKING: f64 = 0.2;
 
 impl<R: Rng> Acts<'_, R> {
     /// One node is struck, and something else happens before it has recovered.
