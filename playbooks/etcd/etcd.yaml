@@ -245,6 +245,7 @@ chores:
 # - After a failed write to its log, each start ends with `crc mismatch`.
 # - A removed member panics at a request for its status: https://github.com/etcd-io/etcd/issues/21966
 # - If the sync of `member/` fails in its first start, it panics in `wal.(*WAL).Save`: `wal.Create` loses the error.
+# - A new member exits if it reaches no other one in its first start, with "cannot fetch cluster info from peer urls".
 # 3.5.16 also panics if the disk is full while it defragments: https://github.com/etcd-io/etcd/issues/18810
 promises:
   documented: https://etcd.io/docs/v3.5/learning/api_guarantees/
