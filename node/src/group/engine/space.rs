@@ -16,9 +16,7 @@ const COPIES: u64 = 2;
 
 #[derive(Debug, Default)]
 pub(super) struct Space {
-    /// True while the free space is needed for snapshots.
-    is_short: bool,
-    /// The free bytes beyond that, when the last measurement began. `None` before the first.
+    /// The free bytes beyond those that snapshots need, when the last measurement began. `None` before the first.
     spare_bytes: Option<u64>,
     /// The most that the entries since then can take.
     claimed_bytes: u64,
@@ -38,6 +36,11 @@ impl Space {
         self.claimed_bytes += COPIES * entry_bytes;
     }
 
+    /// True while all free space is needed for snapshots.
+    fn is_short(&self) -> bool {
+        self.spare_bytes == Some(0)
+    }
+
     /// True if writes may have used all the spare space. A fast disk can be filled between two measurements.
     fn is_overdrawn(&self) -> bool {
         self.spare_bytes
@@ -48,7 +51,7 @@ impl Space {
 impl Engine {
     /// True if commands that need more space are refused.
     pub(super) fn is_disk_full(&self) -> bool {
-        self.space.is_short || self.space.is_overdrawn() || self.wal.is_full()
+        self.space.is_short() || self.space.is_overdrawn() || self.wal.is_full()
     }
 
     /// Called at each tick.
@@ -106,12 +109,12 @@ impl Engine {
         let spare_bytes = spare_before
             .saturating_sub(claimed_before)
             .clamp(at_least, at_most);
+        let was_short = self.space.is_short();
         self.space.spare_bytes = Some(spare_bytes);
         self.space.claimed_bytes -= claimed_before;
 
-        let is_short = spare_bytes == 0;
-        if is_short != self.space.is_short {
-            self.space.is_short = is_short;
+        let is_short = self.space.is_short();
+        if is_short != was_short {
             self.wal.set_frugal(is_short);
             if is_short {
                 tracing::error!(
